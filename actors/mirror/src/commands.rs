@@ -5,7 +5,7 @@ use crate::mirrors::Mirrors;
 use crate::orders::MirrorOrder;
 use crate::patterns::{is_selected, matches};
 use pyralog_api::{MirrorStatus, ResumeMirrorRequest};
-use pyralog_directory::{MirrorCommand, MirrorStage, MirrorState, MirroredLogChange};
+use pyralog_directory::{MirrorCommand, MirrorStage, MirrorState, MirroredLog, MirroredLogChange};
 use pyralog_model::{ApiError, ErrorCode};
 
 impl Mirrors {
@@ -50,6 +50,16 @@ impl Mirrors {
         let changes = planned
             .map(|(log, it)| (log.name.clone(), MirroredLogChange::Stage { from: it.stage, to }));
         self.node.change_logs(name, changes.collect()).await?;
+        let diverged =
+            selected().filter(|(_, log)| request.accept_data_loss && !log.diverged.is_empty());
+        self.node
+            .change_logs(
+                name,
+                diverged
+                    .map(|(log, _)| (log.name.clone(), MirroredLogChange::ForgetDivergence))
+                    .collect(),
+            )
+            .await?;
         let lossy =
             selected().filter(|_| request.accept_data_loss).map(|(log, _)| log.number).collect();
         mirror.ask_all(MirrorOrder::Resume { lossy }).await.check()?;
@@ -102,10 +112,10 @@ impl Mirror {
                 "the mirror is deleted; run `pyralog mirror resume {}` first",
                 self.name
             ));
-        } else if let Some((name, _)) = logs
-            .iter()
-            .find(|(name, it)| it.stage != MirrorStage::Mirroring && directory.log(name).is_some())
-        {
+        } else if let Some((name, _)) = logs.iter().find(|(name, it)| {
+            !matches!(it.stage, MirrorStage::Mirroring | MirrorStage::Replacing)
+                && directory.log(name).is_some()
+        }) {
             return invalid(format!(
                 "log '{name}' is not mirrored any more; delete it first if it shall be replaced"
             ));
@@ -113,13 +123,25 @@ impl Mirror {
         // These may be the last copies of the records.
         let metadata = self.metadata(std::time::Duration::ZERO).await?;
         logs.iter().try_for_each(|(name, _)| metadata.topic(name.as_str()).map(drop))?;
-        for (name, _) in logs {
-            if let Some(log) = directory.log(name) {
-                self.node.shen.admin().delete_log(log.number).await?;
+        for (name, mirrored) in logs {
+            let change = |change| self.node.change_logs(&self.name, vec![(name.clone(), change)]);
+            match (directory.log(name), mirrored.stage) {
+                (Some(log), from) => {
+                    change(MirroredLogChange::Stage { from, to: MirrorStage::Replacing }).await?;
+                    match self.node.shen.admin().delete_log(log.number).await {
+                        Err(error) if error.code != ErrorCode::LogNotFound => return Err(error),
+                        _ => {}
+                    }
+                }
+                (None, MirrorStage::Deleted) => {
+                    change(MirroredLogChange::Claim(MirroredLog::new(
+                        &self.name,
+                        MirrorStage::Mirroring,
+                    )))
+                    .await?
+                }
+                (None, _) => {}
             }
-            self.node
-                .change_logs(&self.name, vec![(name.clone(), MirroredLogChange::Release)])
-                .await?;
         }
         Ok(())
     }

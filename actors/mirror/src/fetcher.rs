@@ -18,14 +18,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// A refusal, such as a wrong password, fills the source's own log if it is repeated quickly.
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
 const CONCURRENT_TAILS: usize = 8;
-/// The end of a tiered log may be in the bucket.
-const TAIL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Where a partition is copied from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -201,10 +199,7 @@ async fn load(
     let leadership = records.leadership(id)?;
     mirror.change(id, |led| led.current_until = None);
     let Some(end) = records.settled_end(&leadership)? else { return Ok(None) };
-    let tail = timeout(TAIL_TIMEOUT, read_tail(records, id, end)).await;
-    let tail = tail.map_err(|_| {
-        ApiError::new(ErrorCode::Timeout, "the end of the log cannot be read in time")
-    })??;
+    let tail = read_tail(records, id, end).await?;
     let mut progress = mirror.change(id, |led| led.progress.clone());
     // A recovery may have taken the partition back behind the time in the directory.
     if !leadership.is_just_recovered() {

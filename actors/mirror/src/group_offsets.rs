@@ -35,8 +35,14 @@ pub(crate) struct GroupListing {
     pub(crate) errors: Vec<ApiError>,
 }
 
-/// The offsets of a group in the logs of a mirror. The inner error means that a transaction will change one.
-pub(crate) type GroupPositions = BTreeMap<PartitionId, Result<SourceOffset, ApiError>>;
+/// The offsets of a group at the source.
+#[derive(Default)]
+pub(crate) struct GroupPositions {
+    /// Those in the logs of the mirror. An error means that a transaction will change one.
+    pub(crate) offsets: BTreeMap<PartitionId, Result<SourceOffset, ApiError>>,
+    /// One of the other topics in which the group has an offset.
+    pub(crate) other_topic: Option<String>,
+}
 
 pub(crate) struct GroupOffsetsJob {
     mirror: Arc<Mirror>,
@@ -115,6 +121,7 @@ impl Mirror {
                 log.stage,
                 MirrorStage::Promoting { is_forced: true, .. }
                     | MirrorStage::Promoted { source_ends: None }
+                    | MirrorStage::Replacing
             )
         });
         logs.map(|(log, _)| log.name.clone()).collect()
@@ -128,14 +135,20 @@ impl Mirror {
     ) -> Result<GroupPositions, ApiError> {
         let offsets = self.source.call(address, &AskGroupOffsets { group, is_stable }).await??;
         let directory = self.node.directory();
-        let positions = offsets.into_iter().filter_map(|((topic, number), offset)| {
-            let (name, mirrored) = directory.mirrors().logs.get_key_value(topic.as_str())?;
-            let log = directory.log(name).filter(|_| {
-                mirrored.mirror == self.name && mirrored.stage != MirrorStage::Deleted
-            })?;
-            Some((PartitionId::new(log.number.0, number), offset.transpose()?))
-        });
-        Ok(positions.collect())
+        let mut positions = GroupPositions::default();
+        for ((topic, number), offset) in offsets {
+            let Some(offset) = offset.transpose() else { continue };
+            let claim = directory.mirrors().logs.get_key_value(topic.as_str());
+            let claim = claim
+                .filter(|(_, log)| log.mirror == self.name && log.stage != MirrorStage::Deleted);
+            match claim.and_then(|(name, _)| directory.log(name)) {
+                Some(log) => {
+                    _ = positions.offsets.insert(PartitionId::new(log.number.0, number), offset)
+                }
+                None => positions.other_topic = Some(topic),
+            }
+        }
+        Ok(positions)
     }
 
     /// Copies all that it can, and returns the first error.
@@ -153,7 +166,7 @@ impl Mirror {
         {
             if !silent.contains(address) {
                 match self.group_positions(address, &group.name, false).await {
-                    Ok(positions) => all.push((group.name.as_str(), positions)),
+                    Ok(positions) => all.push((group.name.as_str(), positions.offsets)),
                     Err(error) => {
                         silent.extend(
                             (error.code == ErrorCode::SourceUnavailable).then_some(address),
@@ -231,10 +244,9 @@ impl Mirror {
                 .may_have_id(directory.mirrored_log(id.log)?.topic_id);
             (is_same_topic && logs.contains(&log.name)).then(|| log.name.clone())
         };
-        let (ids, names): (Vec<_>, Vec<_>) =
-            ids.iter().filter_map(|id| Some((*id, name_of(id)?))).unzip();
-        let ends = self.node.shen.for_all_nodes().records().offsets(&ids).await;
-        let known = ids.into_iter().zip(names).zip(ends);
-        Ok(known.filter_map(|((id, name), marks)| Some((id, (name, marks.ok()?.high)))).collect())
+        let ends = self
+            .checked_ends(ids.iter().copied().filter(|id| name_of(id).is_some()).collect())
+            .await;
+        Ok(ends.into_iter().filter_map(|(id, end)| Some((id, (name_of(&id)?, end)))).collect())
     }
 }

@@ -64,7 +64,7 @@ impl Mirror {
         stopped: &BTreeSet<String>,
     ) -> Option<MirroredGroup> {
         let (state, reason) = match self.group_positions(address, &group.name, true).await {
-            Ok(positions) if positions.is_empty() => return None,
+            Ok(positions) if positions.offsets.is_empty() => return None,
             Ok(positions) => self
                 .judge(group, positions, stopped)
                 .await
@@ -96,8 +96,9 @@ impl Mirror {
             ))
         });
         let here: BTreeMap<String, i64> = here.collect();
+        let other_topic = positions.other_topic;
         let positions =
-            Vec::from_iter(positions.into_iter().map(|(id, it)| {
+            Vec::from_iter(positions.offsets.into_iter().map(|(id, it)| {
                 (directory.partition_name(id), it.ok().map(|it| it.offset.0 as i64))
             }));
         let verdict = |state, reason: &str| Ok((state, reason.to_owned()));
@@ -116,7 +117,12 @@ impl Mirror {
         {
             return verdict(
                 "blocked",
-                &format!("the records of {partition} differ from those of the source"),
+                &format!("{partition} has stopped, or its topic got records after the promotion"),
+            );
+        } else if let Some(topic) = other_topic {
+            return verdict(
+                "blocked",
+                &format!("it also has offsets in topic {topic:?}, which this mirror does not copy"),
             );
         } else if group.has_members == Some(true) {
             return verdict("active", "it has members at the source; stop them to move it");
@@ -134,7 +140,7 @@ impl Mirror {
                 verdict(
                     "copying",
                     &format!(
-                        "its offset of {partition} is {offset} at the source, and {here} here"
+                        "its offset of {partition} is {offset} at the source, and {here} here; a commit of a client here is not replaced"
                     ),
                 )
             }

@@ -5,6 +5,7 @@
 //! |---|---|---|
 //! | `router` | on each Pyramid | finds the source's leaders of the partitions that this node leads |
 //! | `fetcher` | for each of those leaders | fetches and appends; `partition` decides |
+//! | `divergences` | on each Pyramid | stores which partitions have diverged |
 //! | `log_starts` | on each Pyramid | moves the starts of logs to those of the source |
 //! | `group_offsets` | on each Pyramid | copies the offsets of the groups that this node coordinates |
 //! | `topics` | on one Pyramid | follows new topics, partitions and settings |
@@ -22,6 +23,7 @@ mod promotion;
 mod status;
 mod verify;
 
+mod divergences;
 mod fetcher;
 mod group_offsets;
 mod log_starts;

@@ -5,15 +5,37 @@ use pyralog_model::{
     ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, Offset, PartitionId, decode_records,
 };
 use pyralog_shen::Records;
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// The search for the last record passes at most this many empty batches.
 const EMPTY_BATCHES_MAX: usize = 16;
+/// The end of a tiered log may be in the bucket.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// False also if the end cannot be read now.
+pub(crate) async fn ends_with_client_records(
+    records: &Records,
+    id: PartitionId,
+    end: Offset,
+) -> bool {
+    read_tail(records, id, end).await.is_err_and(|error| error.code == ErrorCode::LogExists)
+}
+
+/// # Errors
+/// `log-exists` if a client has written the last records.
 pub(crate) async fn read_tail(
     records: &Records,
     id: PartitionId,
     end: Offset,
 ) -> Result<LocalTail, ApiError> {
+    let tail = timeout(READ_TIMEOUT, search(records, id, end)).await;
+    tail.map_err(|_| {
+        ApiError::new(ErrorCode::Timeout, "the end of the log cannot be read in time")
+    })?
+}
+
+async fn search(records: &Records, id: PartitionId, end: Offset) -> Result<LocalTail, ApiError> {
     let (mut tail, mut before) = (LocalTail { end, ..LocalTail::default() }, end);
     let start = records.watermarks(id)?.log_start;
     for _ in 0..EMPTY_BATCHES_MAX {
@@ -31,8 +53,9 @@ pub(crate) async fn read_tail(
             tail.source_epoch = header.source_epoch();
         }
         if header.records() > 0 && !header.is_mirrored() {
-            let message = "the log has records of clients; this node's copy of the directory lacks its promotion";
-            return Err(ApiError::new(ErrorCode::Unavailable, message));
+            let message = "the log has records of clients, so it was promoted; if this lasts, run \
+                           `pyralog mirror promote --accept-data-loss --log LOG`";
+            return Err(ApiError::new(ErrorCode::LogExists, message));
         }
         let decoded = decode_records(&header, &batch, BATCH_RECORDS_BYTES_MAX).map_err(corrupt)?;
         if let Some(record) = decoded.last().transpose().map_err(corrupt)? {

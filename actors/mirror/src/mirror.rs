@@ -4,7 +4,7 @@ use crate::mirrors::MirrorNode;
 use crate::partition::CopyProgress;
 use crate::source::{SourceClient, SourceMetadata, lock};
 use pyralog_directory::{Directory, LogEntry, MirrorEntry, MirrorState, MirroredLog};
-use pyralog_model::{ApiError, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, PartitionId};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -28,6 +28,7 @@ pub(crate) struct Mirror {
     pub(crate) leaders_changed: Notify,
     /// A new partition has begun after offset 0.
     pub(crate) starts_changed: Notify,
+    pub(crate) partition_stopped: Notify,
     pub(crate) fetched_bytes: AtomicU64,
     /// The rate allows the next fetch at this time.
     next_fetch_at: Mutex<Instant>,
@@ -51,6 +52,12 @@ pub(crate) struct LedState {
     pub(crate) has_promotion_gap: bool,
 }
 
+impl LedState {
+    pub(crate) fn has_diverged(&self) -> bool {
+        self.stop.as_ref().is_some_and(|cause| cause.code == ErrorCode::MirrorDiverged)
+    }
+}
+
 impl Mirror {
     pub(crate) fn new(node: &Arc<MirrorNode>, name: &str, entry: &MirrorEntry) -> Mirror {
         Mirror {
@@ -63,6 +70,7 @@ impl Mirror {
             metadata: Mutex::default(),
             leaders_changed: Notify::new(),
             starts_changed: Notify::new(),
+            partition_stopped: Notify::new(),
             fetched_bytes: AtomicU64::new(0),
             next_fetch_at: Mutex::new(Instant::now()),
             sealing: Default::default(),
@@ -113,16 +121,18 @@ impl Mirror {
         self.change(id, |led| (led.current_until, led.obstacle) = (None, Some(obstacle)));
     }
 
+    /// A partition that has stopped keeps its first cause.
     pub(crate) fn stop(&self, id: PartitionId, cause: ApiError) {
-        if self
-            .change(id, |led| {
-                (led.current_until, led.obstacle) = (None, None);
-                led.stop.replace(cause.clone())
-            })
-            .is_none()
-        {
+        let is_new = self.change(id, |led| {
+            (led.current_until, led.obstacle) = (None, None);
+            let is_new = led.stop.is_none();
+            led.stop.get_or_insert_with(|| cause.clone());
+            is_new
+        });
+        if is_new {
             let partition = self.node.directory().partition_name(id);
             tracing::error!(mirror = self.name, partition, code = %cause.code, %cause, "a mirrored partition has stopped");
+            self.partition_stopped.notify_one();
         }
     }
 

@@ -3,9 +3,10 @@
 //! ```text
 //!   mirrors ─┬─ running ── NAME ─┬─ copying ─┬─ fetchers ── a fetcher for each leader of the source
 //!            ├─ starter          │           └─ router
-//!            └─ promotions       └─ log-starts, groups, topics
+//!            └─ promotions       └─ divergences, log-starts, groups, topics
 //! ```
 
+use crate::divergences::DivergencesJob;
 use crate::group_offsets::GroupOffsetsJob;
 use crate::log_starts::LogStartsJob;
 use crate::mirror::Mirror;
@@ -152,6 +153,7 @@ fn mirror_child(mirror: &Arc<Mirror>) -> ChildSpec {
     let copying = vec![ChildSpec::supervisor(FETCHERS, |_| SupervisorSpec::dynamic()), router];
     let children = vec![
         ChildSpec::supervisor("copying", move |_| SupervisorSpec::one_for_all(copying.clone())),
+        ChildSpec::job("divergences", "mirror-divergences", mirror, |it| ready(DivergencesJob(it))),
         ChildSpec::job("log-starts", "mirror-log-starts", mirror, |it| ready(LogStartsJob(it))),
         ChildSpec::job("groups", "mirror-groups", mirror, |it| ready(GroupOffsetsJob::new(it))),
         ChildSpec::job("topics", "mirror-topics", mirror, |it| ready(TopicsJob::new(it))),

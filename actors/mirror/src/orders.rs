@@ -1,18 +1,19 @@
 //! The requests about a mirror that Pyramids send to each other.
 
 use crate::group_offsets::list_groups;
-use crate::mirror::Mirror;
+use crate::mirror::{LedState, Mirror};
 use crate::mirrors::Mirrors;
 use crate::source::lock;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use pyralog_api::MirroredPartition;
 use pyralog_cluster::{CallServiceId, NodeRequest};
 use pyralog_directory::MirrorStage;
-use pyralog_model::{ApiError, ErrorCode, LogNumber, Offset, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, NodeNumber, Offset, PartitionId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 const ORDER_TIMEOUT: Duration = Duration::from_secs(15);
@@ -26,11 +27,14 @@ struct MirrorRequest {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum MirrorOrder {
     Report,
-    /// Lets stopped partitions try again. Those of `lossy` go on without the records that they lack.
+    /// Lets stopped partitions try again. Those of `lossy` go on without the records that they lack, and only
+    /// they are checked again after a divergence.
     Resume {
         lossy: Vec<LogNumber>,
     },
     CopyGroups,
+    /// Asks for the ends of those of these partitions whose source has passed its checks.
+    CheckedEnds(Vec<PartitionId>),
     /// Confirms the ends of the partitions that are being promoted.
     Seal,
 }
@@ -40,6 +44,7 @@ pub(crate) enum MirrorOrder {
 pub(crate) struct MirrorReport {
     pub(crate) partitions: Vec<PartitionReport>,
     pub(crate) sealed: Vec<SealedPartition>,
+    pub(crate) checked_ends: Vec<(PartitionId, Offset)>,
     pub(crate) problems: Vec<String>,
     /// Why a node has not carried out the order.
     pub(crate) errors: Vec<ApiError>,
@@ -80,11 +85,53 @@ impl Mirrors {
 impl Mirror {
     /// Gives an order to all Pyramids that are up.
     pub(crate) async fn ask_all(&self, order: MirrorOrder) -> MirrorReport {
+        self.ask(
+            self.node
+                .shen
+                .view()
+                .pyramids_up()
+                .into_iter()
+                .map(|node| (node, order.clone()))
+                .collect(),
+        )
+        .await
+    }
+
+    /// The ends of the partitions whose offsets mean the same at the source, as far as their leaders know.
+    pub(crate) async fn checked_ends(&self, ids: Vec<PartitionId>) -> Vec<(PartitionId, Offset)> {
+        let (view, mut by_leader) = (self.node.shen.view(), BTreeMap::<_, Vec<_>>::new());
+        for id in ids {
+            by_leader.entry(view.served_elsewhere(id).unwrap_or(view.node())).or_default().push(id);
+        }
+        self.ask(
+            by_leader
+                .into_iter()
+                .map(|(node, ids)| (node, MirrorOrder::CheckedEnds(ids)))
+                .collect(),
+        )
+        .await
+        .checked_ends
+    }
+
+    fn checked_end(&self, id: PartitionId) -> Option<(PartitionId, Offset)> {
+        let is_copied = self.node.directory().mirrored_log(id.log)?.stage == MirrorStage::Mirroring;
+        let is_current =
+            |led: &LedState| led.current_until.is_some_and(|until| Instant::now() < until);
+        let end = self.node.shen.records().watermarks(id).ok()?.high;
+        (!is_copied || lock(&self.partitions).get(&id).is_some_and(is_current)).then_some((id, end))
+    }
+
+    /// The box ends a cycle of types: an order can lead to further ones.
+    fn ask(&self, orders: Vec<(NodeNumber, MirrorOrder)>) -> BoxFuture<'_, MirrorReport> {
+        Box::pin(self.collect_answers(orders))
+    }
+
+    async fn collect_answers(&self, orders: Vec<(NodeNumber, MirrorOrder)>) -> MirrorReport {
         let (shen, mut calls) = (&self.node.shen, Vec::new());
-        let limit =
-            if matches!(order, MirrorOrder::Report) { REPORT_TIMEOUT } else { ORDER_TIMEOUT };
-        for node in shen.view().pyramids_up() {
-            let request = MirrorRequest { mirror: self.name.clone(), order: order.clone() };
+        for (node, order) in orders {
+            let is_quick = matches!(order, MirrorOrder::Report | MirrorOrder::CheckedEnds(_));
+            let limit = if is_quick { REPORT_TIMEOUT } else { ORDER_TIMEOUT };
+            let request = MirrorRequest { mirror: self.name.clone(), order };
             let answer = async move {
                 match node == shen.view().node() {
                     true => self.carry_out(request.order).await,
@@ -114,6 +161,7 @@ impl Mirror {
                 Ok(report) => {
                     all.partitions.extend(report.partitions);
                     all.sealed.extend(report.sealed);
+                    all.checked_ends.extend(report.checked_ends);
                     all.problems.extend(report.problems);
                     all.errors.extend(report.errors);
                 }
@@ -126,9 +174,17 @@ impl Mirror {
     async fn carry_out(&self, order: MirrorOrder) -> Result<MirrorReport, ApiError> {
         match order {
             MirrorOrder::Report => return Ok(self.own_report()),
+            MirrorOrder::CheckedEnds(ids) => {
+                let checked_ends = ids.into_iter().filter_map(|id| self.checked_end(id)).collect();
+                return Ok(MirrorReport { checked_ends, ..MirrorReport::default() });
+            }
             MirrorOrder::Seal => return Ok(self.seal().await),
             MirrorOrder::Resume { lossy } => {
-                for (id, led) in lock(&self.partitions).iter_mut() {
+                let mut partitions = lock(&self.partitions);
+                for (id, led) in partitions
+                    .iter_mut()
+                    .filter(|(id, led)| !led.has_diverged() || lossy.contains(&id.log))
+                {
                     let has_gap =
                         led.stop.take().is_some_and(|cause| cause.code == ErrorCode::MirrorGap);
                     led.progress.accepts_loss |= has_gap && lossy.contains(&id.log);

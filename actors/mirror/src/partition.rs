@@ -125,16 +125,25 @@ impl PartitionMirror {
         self.stage == CopyStage::Copying
     }
 
-    pub(crate) fn on_start(&mut self, start: Offset) -> Result<(), ApiError> {
+    /// `tombstone_ms` is the topic's current `delete.retention.ms`, if it is known to be compacted. The rules may be older.
+    pub(crate) fn on_start(
+        &mut self,
+        start: Offset,
+        tombstone_ms: Option<i64>,
+    ) -> Result<(), ApiError> {
         let CopyStage::Locating { refused } = self.stage else {
             panic!("the machine has not asked for the start")
         };
         let end = self.tail.end;
+        self.rules.source_tombstone_ms =
+            self.rules.source_tombstone_ms.into_iter().chain(tombstone_ms).min();
         self.progress.source_start = Some(start);
         if refused.is_some_and(|offset| start <= offset) {
             return Err(diverged(format!("it ends before offset {end}")));
         }
-        if start > end && end > Offset::ZERO && !self.progress.accepts_loss {
+        // A new partition begins wherever its source does.
+        let has_begun = end > Offset::ZERO || self.progress.source_end == Some(end);
+        if start > end && has_begun && !self.progress.accepts_loss {
             let message = format!(
                 "the source has removed the offsets {end} to {} before they were copied; \
                  `pyralog mirror resume --accept-data-loss` goes on without them",

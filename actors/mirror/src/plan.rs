@@ -6,9 +6,9 @@ use crate::mirrors::Mirrors;
 use crate::patterns::matches;
 use crate::source::{AskAcls, OffsetKind, SourceClient, SourceMetadata, source_invalid};
 use crate::topic_settings::settings_of;
-use crate::topics::{SCHEMAS_LOG, chosen_topics, new_log};
+use crate::topics::{SCHEMAS_LOG, chosen_topics, local_settings, new_log};
 use pyralog_api::{CreateMirrorRequest, MirrorPlan, PlannedLog};
-use pyralog_directory::{MirrorCommand, MirrorEntry, MirrorState};
+use pyralog_directory::{DirectoryCommand, FeatureLevel, MirrorCommand, MirrorEntry, MirrorState};
 use pyralog_model::{ApiError, Durability, ErrorCode, LogName, LogSettings};
 use pyralog_shen::CreateLog;
 use std::collections::BTreeSet;
@@ -48,6 +48,17 @@ impl Mirrors {
         self.node
             .directory()
             .check_mirror_command(&MirrorCommand::Create(name.clone(), entry.clone()))?;
+        let directory = self.node.directory();
+        if directory.level() < FeatureLevel::MIRRORS {
+            directory
+                .check(&DirectoryCommand::RaiseLevel { level: FeatureLevel::MIRRORS })
+                .map_err(|error| {
+                    ApiError::new(
+                        ErrorCode::NotSupported,
+                        format!("a mirror needs a higher feature level: {error}"),
+                    )
+                })?;
+        }
         let source = self.node.source(&name, None);
         let metadata = source.metadata().await?;
         if metadata.cluster == self.node.shen.view().cluster_id().to_string() {
@@ -114,6 +125,9 @@ impl Mirrors {
                     .0
                     .saturating_sub(starts[&(name.to_string(), number)].0)
             };
+            if local_settings(entry, name, &settings.copied).count() < entry.settings.len() {
+                notes.insert(format!("topic '{name}' does not get all settings of --set, because it is compacted or has schemas"));
+            }
             notes.extend(settings.refused);
             logs.push(PlannedLog {
                 name: name.to_string(),

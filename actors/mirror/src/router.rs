@@ -1,5 +1,6 @@
 //! Gives each partition that this node leads to the fetcher of its leader at the source.
 
+use crate::divergences::stored_stop;
 use crate::fetcher::{Fetcher, Route, Routes};
 use crate::mirror::Mirror;
 use crate::partition::{CompactionRules, diverged};
@@ -58,6 +59,10 @@ impl RouterJob {
             let message = "a client has created this log without pyralog.durability=fsync; run \
                            `pyralog mirror resume --from-scratch --log LOG`";
             return Err(ApiError::new(ErrorCode::SettingInvalid, message));
+        }
+        if let Some(cause) = stored_stop(mirrored, id) {
+            self.mirror.stop(id, cause);
+            return Ok(None);
         }
         if !metadata.topic(log.name.as_str())?.may_have_id(mirrored.topic_id) {
             self.mirror.stop(id, diverged("its topic was deleted and created again"));

@@ -1,5 +1,6 @@
 //! The progress of mirrors, from the reports of all Pyramids.
 
+use crate::divergences::stored_stop;
 use crate::mirror::{LedState, Mirror};
 use crate::mirrors::Mirrors;
 use crate::orders::{MirrorOrder, MirrorReport, PartitionReport};
@@ -129,10 +130,11 @@ impl Mirror {
         for (log, mirrored) in self.logs(&directory).filter(|(_, log)| log.stage.is_read_only()) {
             for id in log.partition_ids() {
                 let Ok(watermarks) = self.node.shen.records().watermarks(id) else { continue };
-                let led = states.get(&id).cloned().unwrap_or_default();
+                let mut led = states.get(&id).cloned().unwrap_or_default();
+                led.stop = led.stop.or_else(|| stored_stop(mirrored, id));
                 let idle_state = match mirrored.stage {
-                    MirrorStage::Mirroring => (!is_running).then_some("paused"),
-                    _ => Some("promoting"),
+                    MirrorStage::Promoting { .. } => Some("promoting"),
+                    _ => (!is_running).then_some("paused"),
                 };
                 let status =
                     self.describe_partition(self.named(log, id), watermarks.high, &led, idle_state);
@@ -202,7 +204,7 @@ impl Mirror {
             state: state.to_owned(),
             end_offset: Some(end.0),
             source_start: led.progress.source_start.map(|it| it.0),
-            source_end: led.progress.source_end.map(|it| it.0),
+            source_end: led.progress.source_end.filter(|_| !led.has_diverged()).map(|it| it.0),
             lag,
             lag_ms: lag.and_then(|lag| if lag == 0 { Some(0) } else { age_ms }),
             error_code: error.as_ref().map(|it| it.code.to_string()),

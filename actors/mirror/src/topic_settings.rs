@@ -19,7 +19,7 @@ pub(crate) const COPIED_KEYS: [&str; 13] = [
     "segment.bytes",
     "segment.ms",
 ];
-const TOPICS_PER_REQUEST: usize = 500;
+pub(crate) const TOPICS_PER_REQUEST: usize = 500;
 /// No valid value of these keys is longer, and the directory stores them.
 const VALUE_BYTES_MAX: usize = 32;
 

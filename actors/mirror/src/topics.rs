@@ -79,8 +79,14 @@ impl PeriodicJob for TopicsJob {
     }
 
     async fn woken(&mut self) {
-        let seen = Arc::clone(&self.seen);
-        let _ = self.directories.wait_for(|it| it.mirrors().logs.len() < seen.logs.len()).await;
+        let (seen, mirror) = (&self.seen, &self.mirror.name);
+        let lacks_log = |directory: &Directory| {
+            directory.mirrors().logs_of(mirror).any(|(name, log)| {
+                log.stage == MirrorStage::Mirroring && directory.log(name).is_none()
+            })
+        };
+        let _ =
+            self.directories.wait_for(|it| !Arc::ptr_eq(it.mirrors(), seen) && lacks_log(it)).await;
     }
 }
 
@@ -101,6 +107,26 @@ pub(crate) fn chosen_topics<'a>(
     named.filter(|(name, topic)| !topic.is_internal && is_chosen(name)).collect()
 }
 
+/// The settings of `--set` that a log takes. The schemas must not expire, and a compacted log cannot be tiered.
+pub(crate) fn local_settings<'a>(
+    entry: &'a MirrorEntry,
+    name: &LogName,
+    copied: &Settings,
+) -> impl Iterator<Item = (&'a String, &'a String)> + use<'a> {
+    let is_schemas = name.as_str() == SCHEMAS_LOG;
+    let is_compacted =
+        tombstone_ms(copied).is_some() && !entry.settings.contains_key("cleanup.policy");
+    let needs_whole_log = |key: &str| {
+        key == "remote.storage.enable"
+            || key == "pyralog.iceberg"
+            || key.starts_with("local.retention.")
+    };
+    entry
+        .settings
+        .iter()
+        .filter(move |(key, _)| !(is_schemas || is_compacted && needs_whole_log(key)))
+}
+
 /// The log that a mirror creates for a topic.
 pub(crate) fn new_log(
     entry: &MirrorEntry,
@@ -109,7 +135,9 @@ pub(crate) fn new_log(
     copied: &Settings,
 ) -> CreateLog {
     let mut settings = copied.clone();
-    settings.extend(entry.settings.clone());
+    settings.extend(
+        local_settings(entry, name, copied).map(|(key, value)| (key.clone(), value.clone())),
+    );
     // After a crash, a log with less durability skips offsets.
     settings.insert("pyralog.durability".to_owned(), "fsync".to_owned());
     CreateLog {
@@ -133,8 +161,9 @@ impl Mirror {
         let mut topics = chosen_topics(&self.entry.logs, metadata, &directory);
         topics.retain(|(name, topic)| match directory.mirrors().logs.get(name) {
             Some(log) if log.mirror == self.name => {
-                log.stage == MirrorStage::Mirroring
-                    && (topic.may_have_id(log.topic_id) || directory.log(name).is_none())
+                let is_same = topic.may_have_id(log.topic_id) || directory.log(name).is_none();
+                log.stage == MirrorStage::Mirroring && is_same
+                    || log.stage == MirrorStage::Replacing
             }
             other => {
                 let is_free = directory.log(name).is_none()
@@ -164,41 +193,51 @@ impl Mirror {
         settings: Settings,
     ) -> Result<(), ApiError> {
         let (directory, shen) = (self.node.directory(), self.node.shen.for_cluster());
-        let change = |change| self.node.change_logs(&self.name, vec![(name.clone(), change)]);
+
         let claimed = directory.mirrors().logs.get(name).filter(|log| log.mirror == self.name);
-        let Some(log) = directory.log(name).filter(|_| claimed.is_some()) else {
-            let create = new_log(&self.entry, name, topic.partitions(), &settings);
-            if claimed.is_some_and(|log| log.stage != MirrorStage::Mirroring) {
-                return Ok(());
-            } else if claimed.is_some_and(|log| !topic.may_have_id(log.topic_id)) {
-                return change(MirroredLogChange::Release).await;
-            } else if claimed.is_none() {
+        let create = new_log(&self.entry, name, topic.partitions(), &settings);
+        let (log, claimed) = match (directory.log(name), claimed) {
+            (Some(log), Some(claimed)) if claimed.stage == MirrorStage::Mirroring => (log, claimed),
+            // The request that has begun this was interrupted.
+            (Some(log), Some(claimed)) if claimed.stage == MirrorStage::Replacing => {
+                return shen.admin().delete_log(log.number).await.map(drop);
+            }
+            (_, Some(claimed)) if claimed.stage != MirrorStage::Mirroring => return Ok(()),
+            (_, claimed) => {
                 shen.admin()
                     .create_log(CreateLog { validate_only: true, ..create.clone() })
                     .await?;
-                let (mirror, stage, complete_ms) =
-                    (self.name.clone(), MirrorStage::Mirroring, self.node.now_ms());
-                change(MirroredLogChange::Claim(MirroredLog {
-                    mirror,
-                    stage,
+                let new = MirroredLog {
                     topic_id: topic.id,
                     settings,
-                    complete_ms,
-                }))
-                .await?;
+                    complete_ms: self.node.now_ms(),
+                    ..MirroredLog::new(&self.name, MirrorStage::Mirroring)
+                };
+                let changes = match claimed {
+                    None => vec![MirroredLogChange::Claim(new)],
+                    Some(_) => vec![
+                        MirroredLogChange::Topic(new.topic_id, new.settings),
+                        MirroredLogChange::CompleteAt(new.complete_ms),
+                    ],
+                };
+                self.node
+                    .change_logs(
+                        &self.name,
+                        changes.into_iter().map(|it| (name.clone(), it)).collect(),
+                    )
+                    .await?;
+                return shen.admin().create_log(create).await.map(drop);
             }
-            return shen.admin().create_log(create).await.map(drop);
-        };
-        let Some(claimed) = claimed.filter(|log| log.stage == MirrorStage::Mirroring) else {
-            return Ok(());
         };
         if log.partitions < topic.partitions() {
             shen.admin().add_partitions(log.number, topic.partitions(), false).await?;
         }
-        if claimed.settings != settings {
+        let topic_id = if claimed.topic_id == [0; 16] { topic.id } else { claimed.topic_id };
+        if (claimed.topic_id, &claimed.settings) != (topic_id, &settings) {
             // Only changes are copied, so that a local change holds until the source changes the same key.
             let is_new = |(key, value): &(&String, &String)| {
-                claimed.settings.get(*key) != Some(value) && !self.entry.settings.contains_key(*key)
+                claimed.settings.get(*key) != Some(value)
+                    && local_settings(&self.entry, name, &settings).all(|(local, _)| local != *key)
             };
             let changed = settings
                 .iter()
@@ -208,7 +247,12 @@ impl Mirror {
             altered.map_err(|error| {
                 ApiError::new(error.code, format!("its new settings do not suit the log: {error}"))
             })?;
-            change(MirroredLogChange::Settings(settings)).await?;
+            self.node
+                .change_logs(
+                    &self.name,
+                    vec![(name.clone(), MirroredLogChange::Topic(topic_id, settings))],
+                )
+                .await?;
         }
         Ok(())
     }

@@ -1,8 +1,9 @@
 //! Mirrors, and the logs that they copy from other clusters.
 //!
 //! ```text
-//!   claim ──▶ Mirroring ◀──▶ Promoting ──▶ Promoted
-//!                 └───────────────┴──────▶ Deleted, with its log
+//!   claim ──▶ Mirroring ◀──▶ Promoting ──▶ Promoted        each becomes Deleted with its log
+//!                 ▲ ▼
+//!              Replacing                                   becomes Mirroring without its log
 //! ```
 //!
 //! A mirror claims a name before it creates the log. So no client can ever write to that log before its promotion.
@@ -11,12 +12,12 @@
 use crate::directory::Directory;
 use pyralog_model::{ApiError, ErrorCode, LogName, LogNumber};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The most mirrors of a cluster.
 pub const MIRRORS_MAX: usize = 16;
-/// A change has about 1 KB at most.
+/// A change has about 1 KB at most, unless it lists partitions.
 const LOGS_PER_COMMAND: usize = 50;
 
 /// All mirrors of a cluster.
@@ -75,6 +76,8 @@ pub struct MirroredLog {
     pub settings: BTreeMap<String, String>,
     /// The log has all that the topic had at this time, in milliseconds since 1970. It is raised rarely.
     pub complete_ms: i64,
+    /// The partitions whose source has lost copied records. The records that show it may expire.
+    pub diverged: BTreeSet<u32>,
 }
 
 /// Who may write to a mirrored log.
@@ -96,6 +99,8 @@ pub enum MirrorStage {
     },
     /// The log was deleted. A new one with this name is an ordinary log.
     Deleted,
+    /// Nobody. The log is being deleted, and the mirror keeps the name for a new one.
+    Replacing,
 }
 
 /// A change of the mirrors. Variants can only be added at the end.
@@ -114,10 +119,12 @@ pub enum MirrorCommand {
 pub enum MirroredLogChange {
     /// Adds the entry. No log may have the name, except during the restore of the cluster.
     Claim(MirroredLog),
-    /// Removes the entry of a deleted log, so that the mirror copies its topic again.
-    Release,
-    /// Replaces [`MirroredLog::settings`].
-    Settings(BTreeMap<String, String>),
+    /// Replaces [`MirroredLog::topic_id`] and [`MirroredLog::settings`].
+    Topic([u8; 16], BTreeMap<String, String>),
+    /// Adds to [`MirroredLog::diverged`], if the name still belongs to this log.
+    Diverged(LogNumber, Vec<u32>),
+    /// Clears [`MirroredLog::diverged`].
+    ForgetDivergence,
     /// Raises [`MirroredLog::complete_ms`].
     CompleteAt(i64),
     /// Changes the stage of a read-only log, unless somebody else has changed it since.
@@ -140,10 +147,36 @@ impl MirrorCommand {
     }
 }
 
+impl MirroredLog {
+    /// An entry that knows nothing about its topic.
+    pub fn new(mirror: &str, stage: MirrorStage) -> MirroredLog {
+        let (topic_id, settings, complete_ms, diverged) = Default::default();
+        MirroredLog { mirror: mirror.to_owned(), stage, topic_id, settings, complete_ms, diverged }
+    }
+
+    fn apply(&mut self, change: &MirroredLogChange) {
+        match change {
+            MirroredLogChange::Claim(log) => *self = log.clone(),
+            MirroredLogChange::Topic(id, settings) => {
+                (self.topic_id, self.settings) = (*id, settings.clone())
+            }
+            MirroredLogChange::Diverged(_, partitions) => self.diverged.extend(partitions),
+            MirroredLogChange::ForgetDivergence => self.diverged.clear(),
+            MirroredLogChange::CompleteAt(time_ms) => {
+                self.complete_ms = self.complete_ms.max(*time_ms)
+            }
+            MirroredLogChange::Stage { to, .. } => self.stage = *to,
+        }
+    }
+}
+
 impl MirrorStage {
     /// True if clients cannot write.
     pub fn is_read_only(self) -> bool {
-        matches!(self, MirrorStage::Mirroring | MirrorStage::Promoting { .. })
+        matches!(
+            self,
+            MirrorStage::Mirroring | MirrorStage::Promoting { .. } | MirrorStage::Replacing
+        )
     }
 }
 
@@ -165,6 +198,14 @@ impl MirrorTable {
         mirror: &'a str,
     ) -> impl Iterator<Item = (&'a LogName, &'a MirroredLog)> {
         self.logs.iter().filter(move |(_, log)| log.mirror == mirror)
+    }
+
+    /// The table of a restored cluster. Its mirrors are paused. Its logs may be older than the times in this table.
+    pub fn for_restore(&self) -> MirrorTable {
+        let mut table = self.clone();
+        table.mirrors.values_mut().for_each(|mirror| mirror.state = MirrorState::Paused);
+        table.logs.values_mut().for_each(|log| log.complete_ms = 0);
+        table
     }
 
     pub(crate) fn is_valid(&self) -> bool {
@@ -236,16 +277,19 @@ impl Directory {
         let own = entry.filter(|log| log.mirror == mirror);
         let is_possible = match change {
             MirroredLogChange::Claim(log) => {
-                let is_free = entry.is_none_or(|it| own.is_none() && !it.stage.is_read_only());
+                let is_free = entry.is_none_or(|it| it.stage == MirrorStage::Deleted);
                 log.mirror == mirror
                     && !name.is_internal()
                     && (is_free && !exists || self.restoring_from().is_some())
             }
-            MirroredLogChange::Release => own.is_some() && !exists,
-            MirroredLogChange::Settings(_) | MirroredLogChange::CompleteAt(_) => own.is_some(),
+
             MirroredLogChange::Stage { from, .. } => {
                 from.is_read_only() && own.is_some_and(|log| log.stage == *from)
             }
+            MirroredLogChange::Diverged(number, _) => {
+                own.is_some() && self.log(name).is_some_and(|log| log.number == *number)
+            }
+            _ => own.is_some(),
         };
         let message =
             || format!("log '{name}' of mirror '{mirror}' was changed meanwhile; try again");
@@ -261,20 +305,9 @@ impl Directory {
             }
             MirrorCommand::ChangeLogs(_, changes) => {
                 for (name, change) in changes {
-                    match (change, logs.get_mut(name)) {
-                        (MirroredLogChange::Claim(log), _) => {
-                            _ = logs.insert(name.clone(), log.clone())
-                        }
-                        (MirroredLogChange::Release, _) => _ = logs.remove(name),
-                        (MirroredLogChange::Settings(settings), Some(log)) => {
-                            log.settings = settings.clone()
-                        }
-                        (MirroredLogChange::CompleteAt(time_ms), Some(log)) => {
-                            log.complete_ms = log.complete_ms.max(*time_ms);
-                        }
-                        (MirroredLogChange::Stage { to, .. }, Some(log)) => log.stage = *to,
-                        // The same command has released the name.
-                        (_, None) => {}
+                    match change {
+                        MirroredLogChange::Claim(log) => _ = logs.insert(name.clone(), log.clone()),
+                        _ => logs.get_mut(name).expect("the command was validated").apply(change),
                     }
                 }
             }
@@ -283,9 +316,14 @@ impl Directory {
     }
 
     pub(crate) fn on_log_deleted(&mut self, name: &LogName) {
-        if self.check_not_mirrored(name).is_err() {
-            let log = Arc::make_mut(&mut self.mirrors).logs.get_mut(name);
-            log.expect("the log was mirrored").stage = MirrorStage::Deleted;
+        if self.mirrors.logs.contains_key(name) {
+            let log = Arc::make_mut(&mut self.mirrors).logs.get_mut(name).expect("it is there");
+            let stage = if log.stage == MirrorStage::Replacing {
+                MirrorStage::Mirroring
+            } else {
+                MirrorStage::Deleted
+            };
+            *log = MirroredLog::new(&log.mirror, stage);
             self.forget_deleted_mirrors();
         }
     }

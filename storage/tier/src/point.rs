@@ -1,11 +1,14 @@
 //! A restore point: the ends of all partitions at one instant (invariant POINT).
 
-use crate::document::BucketDocument;
+use crate::document::{BucketDocument, TierFormatError, from_postcard};
 use crate::manifest::TierManifest;
-use pyralog_directory::LogEntry;
+use pyralog_directory::{LogEntry, MirrorTable};
 use pyralog_model::{BatchHeader, LogNumber, Offset, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+/// The last field of a point, if the point lacks it. Otherwise these bytes are ignored.
+const NO_MIRRORS: [u8; 2] = [0; 2];
 
 /// A state of the cluster whose records are all in the bucket.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +25,8 @@ pub struct RestorePoint {
     pub restoring: Vec<LogNumber>,
     /// The partitions of the logs that are backed up.
     pub partitions: BTreeMap<PartitionId, PointPartition>,
+    /// The mirrors, as a restore gives them. Earlier points lack this field.
+    pub mirrors: MirrorTable,
 }
 
 /// A partition in a [`RestorePoint`].
@@ -63,6 +68,7 @@ impl RestorePoint {
     pub fn has_state_of(&self, other: &RestorePoint) -> bool {
         (self.next_log, &self.logs, &self.restoring, &self.partitions)
             == (other.next_log, &other.logs, &other.restoring, &other.partitions)
+            && self.mirrors == other.mirrors
     }
 
     /// Neither this point nor a later one names an earlier manifest of the partition.
@@ -110,6 +116,10 @@ impl PointPartition {
 impl BucketDocument for RestorePoint {
     const MAGIC: [u8; 4] = *b"PYRP";
 
+    fn decode_fields(body: &[u8]) -> Result<RestorePoint, TierFormatError> {
+        from_postcard(&[body, &NO_MIRRORS].concat())
+    }
+
     fn number(&self) -> u64 {
         self.number
     }
@@ -123,6 +133,10 @@ impl BucketDocument for RestorePoint {
 
 impl BucketDocument for RestoreChoice {
     const MAGIC: [u8; 4] = *b"PYRC";
+
+    fn decode_fields(body: &[u8]) -> Result<RestoreChoice, TierFormatError> {
+        from_postcard(&[body, &NO_MIRRORS].concat())
+    }
 
     fn number(&self) -> u64 {
         1

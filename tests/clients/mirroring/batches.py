@@ -100,3 +100,15 @@ def all_codecs_arrive_from_the_mock(site: Site) -> None:
 
     equal_lines(read(new.bootstrap()), read(mock))
     equal(new.mirror("verify").split()[-3:], ["1000", "0", "0"])
+
+
+def a_gap_takes_no_column_files(site: Site) -> None:
+    far = 2**35
+    broker = ScriptedBroker({"orders": [Partition([Batch(range(5)), Batch(range(far, far + 5))])]})
+    new = Mirror(site, broker.address)
+    new.mirror("create", "--groups=")
+    new.wait_for_end("orders/0", far + 5)
+    new.run("log", "alter", "orders", "--schema=id BIGINT")
+    query = f"SELECT files FROM sys.column_files WHERE end_offset >= {far}"
+    equal(eventually(lambda: new.sql(query), bool, "the files"), ["1"])
+    equal(new.sql("SELECT count(*), max(_offset) FROM orders"), [f"10,{far + 4}"])

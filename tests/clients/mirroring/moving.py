@@ -112,3 +112,25 @@ def late_records_are_reported_and_not_copied(site: Site) -> None:
     eventually(lambda: new.mirror("status"), lambda it: "after its promotion" in it, "a warning")
     equal(len(kafka.kcat(new, "orders")), 3)
     assert "not mirrored any more" in new.refused("resume", "--from-scratch", "--log=orders")
+
+
+def offsets_of_other_records_are_not_copied(site: Site) -> None:
+    old, names = Cluster(site, None), ["reused", "diverged", "kept"]
+    for name in [*names, "other"]:
+        Log(old, name).create({})
+        send(old.bootstrap(), name, range(10))
+    new = Mirror(site, old.bootstrap())
+    new.mirror("create", f"--logs={','.join(names)}")
+    new.mirror("status", "--wait")
+    new.mirror("promote", "--log=reused")
+    for cluster, name in [(new, "reused"), (old, "diverged")]:
+        Log(cluster, name).delete()
+        Log(cluster, name).create({})
+        send(cluster.bootstrap(), name, range(10))
+    new.wait_for_stop("diverged/0", "mirror-diverged", "created again")
+    for name in [*names, "other"]:
+        kafka.commit(old, name, "shop", 8 if name == "kept" else 5)
+    equal(eventually(lambda: committed(new, "shop"), bool, "the copy"), ["8"])
+    kafka.commit(old, "kept", "both", 1)
+    kafka.commit(old, "other", "both", 1)
+    new.wait_for_group("both", "blocked")

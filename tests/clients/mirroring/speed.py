@@ -51,7 +51,10 @@ def catch_up(site: Site, old: Cluster, records: int) -> dict[str, float]:
     new = Mirror(site, old.bootstrap())
     began = time.monotonic()
     new.mirror("create", f"--logs={log}")
-    copied = lambda: sum(it["end_offset"] or 0 for it in new.partition_states().values())
+
+    def copied() -> int:
+        return sum(it["end_offset"] or 0 for it in new.partition_states().values())
+
     wait_until(lambda: copied() == records, "the copy", interval_s=0.1, timeout_s=600)
     rate, memory = records / (time.monotonic() - began), new.running()[0].peak_memory_mb()
     direct = produce(new, "direct", records)

@@ -7,7 +7,14 @@ from scenario.site import Site
 from tiering import kafka
 
 from .mirror import Mirror
-from .scripted_broker import CONTROL, TRANSACTIONAL, Batch, Partition, ScriptedBroker, lines
+from .scripted_broker import (
+    CONTROL,
+    TRANSACTIONAL,
+    Batch,
+    Partition,
+    ScriptedBroker,
+    lines,
+)
 
 
 def a_source_that_lost_records_stops_its_partition(site: Site) -> None:
@@ -28,18 +35,21 @@ def a_source_that_lost_records_stops_its_partition(site: Site) -> None:
     with broker.lock:
         for name, [partition] in topics.items():
             partition.batches[1], partition.epoch = cases[name][1], 1
-    for _ in range(2):
-        new.wait_for_end("healthy/0", 9)
-        for name, (_, _, cause) in list(cases.items())[:-1]:
-            new.wait_for_stop(f"{name}/0", "mirror-diverged", cause)
-        new.restart()
+    new.wait_for_end("healthy/0", 9)
+    for name, (_, _, cause) in list(cases.items())[:-1]:
+        new.wait_for_stop(f"{name}/0", "mirror-diverged", cause)
+    kafka.delete_records(new, "elected", 8)
+    new.restart()
+    new.mirror("resume")
+    new.wait_for_end("healthy/0", 9)
+    new.wait_for_stop("elected/0", "mirror-diverged", "an earlier check")
     new.wait_for_stop("other/0", "mirror-diverged", "resume old --from-scratch --log other")
     equal_lines(kafka.kcat(new, "other"), lines(range(8)))
     assert "partitions have stopped" in new.run("status", exit_codes=(0, 1))
     assert "other/0 stopped [mirror-diverged]" in new.refused("status")
     assert "other/0: the two sides have different records at offset 5" in new.refused("verify")
 
-    new.mirror("resume", "--accept-data-loss")
+    new.mirror("resume", "--accept-data-loss", "--log=other")
     new.wait_for_stop("other/0", "mirror-diverged", "another record")
     new.mirror("resume", "--from-scratch", "--log=other")
     new.wait_for_end("other/0", 9)
@@ -80,7 +90,7 @@ def a_bad_batch_stops_its_partition(site: Site) -> None:
 
 
 def removed_records_stop_their_partition(site: Site) -> None:
-    names = ["expired", "compacted", "whole", "patient"]
+    names = ["expired", "compacted", "whole", "patient", "changed"]
     topics = {name: [Partition([Batch(range(5))])] for name in names}
     broker = ScriptedBroker(topics)
     for name, kept_ms in [("compacted", 1_000), ("whole", 1_000), ("patient", 600_000)]:
@@ -94,12 +104,15 @@ def removed_records_stop_their_partition(site: Site) -> None:
     time.sleep(1)
     with broker.lock:
         topics["expired"][0].start = 9
+        topics["changed"][0].batches = [Batch(range(5), kept=[0])]
+        broker.settings["changed"] = broker.settings["compacted"]
         for name in names:
             topics[name][0].batches.append(Batch(range(5 if name == "whole" else 9, 12)))
     new.restart()
     new.mirror("resume")
     new.wait_for_stop("expired/0", "mirror-gap", "removed the offsets 5 to 8")
     new.wait_for_stop("compacted/0", "mirror-gap", "delete.retention.ms")
+    new.wait_for_stop("changed/0", "mirror-gap", "delete.retention.ms")
     for name in ["whole", "patient"]:
         new.wait_for_end(f"{name}/0", 12)
     new.mirror("resume", "--accept-data-loss", "--log=expired")
@@ -107,3 +120,13 @@ def removed_records_stop_their_partition(site: Site) -> None:
     equal_lines(kafka.kcat(new, "expired"), lines([*range(5), 9, 10, 11]))
     new.wait_for_stop("compacted/0", "mirror-gap", "--from-scratch")
     equal(new.partition_states()["compacted/0"]["end_offset"], 5)
+
+
+def an_empty_partition_notices_a_gap(site: Site) -> None:
+    broker = ScriptedBroker({"orders": [partition := Partition()]})
+    new = Mirror(site, broker.address)
+    new.mirror("create", "--groups=")
+    new.wait_for_end("orders/0", 0)
+    with broker.lock:
+        partition.start = 50
+    new.wait_for_stop("orders/0", "mirror-gap", "0 to 49")

@@ -18,6 +18,7 @@ pub(super) fn outline(directory: &Directory) -> RestorePoint {
         next_log: directory.next_log_number(),
         logs,
         restoring,
+        mirrors: directory.mirrors().for_restore(),
         ..RestorePoint::default()
     }
 }

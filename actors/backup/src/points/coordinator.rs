@@ -164,6 +164,10 @@ impl PointCoordinator {
         self.has_uploaded = true;
         let outline = self.current_outline().await?;
         check_leaders(&outline, &led)?;
+        if outline.mirrors != earlier.mirrors {
+            // The ends may be from before or after a promotion.
+            return Err(unavailable("a mirror has changed"));
+        }
         self.check_no_missed_recovery()?;
         let uploads: Vec<_> = self.participants.iter().map(|node| self.collect(*node)).collect();
         let partitions = decide_transactions(try_join_all(uploads).await?.concat());

@@ -3,9 +3,8 @@
 //! Only the logs are those of the restore point, because no value of a counter and no revoked right should return.
 
 use pyralog_directory::{
-    AccessChange, AccessState, BackupCommand, Directory, LogEntry, MirrorCommand, MirrorEntry,
-    MirrorState, MirrorTable, MirroredLog, MirroredLogChange, PropertyChange,
-    RECOVERIES_PER_COMMAND, floor_after_restore,
+    AccessChange, AccessState, BackupCommand, Directory, LogEntry, MirrorCommand, MirrorStage,
+    MirrorTable, MirroredLogChange, PropertyChange, RECOVERIES_PER_COMMAND, floor_after_restore,
 };
 use pyralog_tier::{BackupCatalog, RestorePoint};
 
@@ -49,6 +48,8 @@ pub(super) fn missing_steps(
         let revoke = |(id, revocation)| AccessChange::Revoke(id, revocation);
         steps.push(ListingStep::Access(revocations.into_iter().map(revoke).collect()));
     }
+    let mirrors =
+        point.as_ref().map_or_else(|| mirrors_of_newest(&mirrors), |it| it.mirrors.clone());
     // The groups of a point match its records, also those that were lost later.
     if point.is_none() {
         for commits in Vec::from_iter(lost_commits).chunks(RECOVERIES_PER_COMMAND) {
@@ -85,18 +86,30 @@ pub(super) fn missing_steps(
     steps
 }
 
-/// The mirrors return paused. Their logs may be older than the catalog, so it is unknown when they were last complete.
+/// The uploads of a promoted log may end before its promotion. So it is promoted again, which gives its offsets a gap
+/// unless it has records of clients.
+fn mirrors_of_newest(saved: &MirrorTable) -> MirrorTable {
+    let mut table = saved.for_restore();
+    for log in
+        table.logs.values_mut().filter(|log| matches!(log.stage, MirrorStage::Promoted { .. }))
+    {
+        log.stage = MirrorStage::Promoting { is_forced: true, since_ms: 0 };
+    }
+    table
+}
+
 fn mirror_commands(directory: &Directory, saved: &MirrorTable) -> Vec<MirrorCommand> {
     let mut commands = Vec::new();
     for (mirror, entry) in &saved.mirrors {
         if !directory.mirrors().mirrors.contains_key(mirror) {
-            let paused = MirrorEntry { state: MirrorState::Paused, ..entry.clone() };
-            commands.push(MirrorCommand::Create(mirror.clone(), paused));
+            commands.push(MirrorCommand::Create(mirror.clone(), entry.clone()));
         }
-        let claims = saved.logs_of(mirror).map(|(name, log)| {
-            (name.clone(), MirroredLogChange::Claim(MirroredLog { complete_ms: 0, ..log.clone() }))
-        });
-        commands.extend(MirrorCommand::for_logs(mirror, claims.collect()));
+        for (name, log) in
+            saved.logs_of(mirror).filter(|(name, _)| !directory.mirrors().logs.contains_key(*name))
+        {
+            let claim = (name.clone(), MirroredLogChange::Claim(log.clone()));
+            commands.push(MirrorCommand::ChangeLogs(mirror.clone(), vec![claim]));
+        }
     }
     commands
 }

@@ -4,11 +4,13 @@ use super::{Fetcher, outcome, unfinished};
 use crate::committed::{CommittedBatches, StoredBatch};
 use crate::partition::Question;
 use crate::source::{
-    AskEpochEnds, AskOffsets, AskRecords, BrokerConnection, FetchedPartition, OffsetKind,
-    SourcePartition,
+    AskEpochEnds, AskOffsets, AskRecords, AskSettings, BrokerConnection, FetchedPartition,
+    OffsetKind, SourcePartition,
 };
+use crate::topic_settings::{TOPICS_PER_REQUEST, tombstone_ms};
 use pyralog_directory::MirrorStage;
 use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -60,9 +62,28 @@ impl Fetcher {
         let mut answers = connection
             .call(&AskOffsets { partitions: &partitions, kind: OffsetKind::Start })
             .await?;
+        let topics =
+            Vec::from_iter(BTreeSet::from_iter(partitions.iter().map(|it| it.topic.as_str())));
+        let mut tombstones = BTreeMap::new();
+        for topics in topics.chunks(TOPICS_PER_REQUEST) {
+            // A source that refuses this has also kept its settings from the directory, which `status` reports.
+            let settings = match connection.call(&AskSettings(topics)).await {
+                Err(error) if error.code == ErrorCode::NotSupported => break,
+                settings => settings?,
+            };
+            tombstones.extend(
+                settings
+                    .into_iter()
+                    .filter_map(|(topic, it)| Some((topic, tombstone_ms(&it.ok()?)?))),
+            );
+        }
         for (id, partition) in ids.into_iter().zip(partitions) {
             match partition.take_answer(&mut answers) {
-                Ok(start) => _ = self.step(id, |machine| machine.on_start(start)),
+                Ok(start) => {
+                    _ = self.step(id, |machine| {
+                        machine.on_start(start, tombstones.get(&partition.topic).copied())
+                    })
+                }
                 Err(error) => self.fail(id, error),
             }
         }

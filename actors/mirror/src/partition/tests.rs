@@ -59,7 +59,7 @@ impl Source {
         batches_max: usize,
     ) -> Result<Vec<StoredBatch>, ApiError> {
         match machine.question() {
-            Question::Start => machine.on_start(Offset::ZERO)?,
+            Question::Start => machine.on_start(Offset::ZERO, None)?,
             Question::EpochEnd(epoch) => {
                 let later = self.batches.iter().find(|batch| batch.epoch > epoch.0 as i32);
                 let end = Offset(later.map_or(self.end(), |batch| batch.offsets.start));

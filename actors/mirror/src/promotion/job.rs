@@ -2,6 +2,7 @@
 
 use super::{ends_of, sum_of};
 use crate::committed::{UNKNOWN_EPOCH, covering};
+use crate::local_tail::ends_with_client_records;
 use crate::mirror::Mirror;
 use crate::mirrors::Mirrors;
 use crate::orders::{MirrorOrder, MirrorReport, SealedPartition};
@@ -146,7 +147,10 @@ impl Mirror {
         let Some(mut end) = records.settled_end(&leadership)? else { return Ok(None) };
         let (has_gap, source_end) =
             self.change(id, |led| (led.has_promotion_gap, led.progress.source_end));
-        if matches!(stage, MirrorStage::Promoting { is_forced: true, .. }) && !has_gap {
+        if matches!(stage, MirrorStage::Promoting { is_forced: true, .. })
+            && !has_gap
+            && !ends_with_client_records(records, id, end).await
+        {
             // A new leader appends a second gap, which does no harm.
             let gap =
                 end..source_end.unwrap_or(end).clamp(end, end.plus(KNOWN_LAG_MAX)).plus(FORCED_GAP);

@@ -96,7 +96,7 @@ impl FileEncoder<'_> {
         let mut batches = PartitionScanExec::new(scan, vec![vec![range]]).execute(0, context)?;
 
         let mut writer = ColumnFileWriter::new(schema, group_rows, warnings).map_err(external)?;
-        let is_full = to - from == settings.offsets_max;
+        let is_full = to - from >= settings.offsets_max;
         let mut name =
             ColumnFileName { from, to, rows: 0, epoch, fingerprint, checksum: 0, is_full };
         let high = || self.node.shen.records().watermarks(self.id).ok().map(|marks| marks.high);

@@ -6,7 +6,7 @@ use super::schemas::FileSchemas;
 use super::{ColumnFile, ColumnFiles, FileList, is_uploaded};
 use pyralog_bugs::ClusterBug;
 use pyralog_columns::{ColumnFileFooter, ColumnFileName, IcebergDataFile};
-use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, Isolation, LeaderEpoch, Offset, PartitionId};
 use pyralog_shen::LogMetadata;
 use std::ops::Range;
 use std::sync::Arc;
@@ -199,7 +199,9 @@ impl PartitionFiles {
         let gap = first_gap(&self.list.files, start..end.0);
         let mut built = Ok(false);
         if marks.epoch == self.basis.epoch && self.is_due(&gap) {
-            built = self.build(self.next_file(gap, log_start)).await.map(|()| true);
+            built =
+                async { self.build(self.next_file(gap, log_start).await?).await.map(|()| true) }
+                    .await;
         }
         self.required.end =
             self.required.end.max(self.list.files.last().map_or(0, |file| file.name.to));
@@ -254,16 +256,33 @@ impl PartitionFiles {
 
     /// In a table, a merge must keep all rows and their values. So it takes no file with expired records, and
     /// an invalid file is first built again for its own offsets.
-    fn next_file(&self, gap: Range<u64>, log_start: u64) -> PlannedFile {
-        let (files, offsets_max) = (&self.list.files, self.node.settings.offsets_max);
-        match self.invalid.iter().find(|name| (name.from..name.to).contains(&gap.start)) {
-            _ if !self.basis.is_table => plan_file(files, gap, log_start, offsets_max),
-            Some(name) => plan_file(&[], gap.start..gap.end.min(name.to), log_start, offsets_max),
-            None => {
-                let whole = &files[files.partition_point(|file| file.name.from < log_start)..];
-                plan_file(whole, gap, log_start, offsets_max)
+    async fn next_file(
+        &self,
+        mut gap: Range<u64>,
+        log_start: u64,
+    ) -> Result<PlannedFile, ApiError> {
+        let all = &self.list.files;
+        let files = match self.invalid.iter().find(|name| (name.from..name.to).contains(&gap.start))
+        {
+            _ if !self.basis.is_table => &all[..],
+            Some(name) => {
+                gap.end = gap.end.min(name.to);
+                &[]
             }
+            None => &all[all.partition_point(|file| file.name.from < log_start)..],
+        };
+        let mut planned = plan_file(files, gap.clone(), log_start, self.node.settings.offsets_max);
+        // A mirrored log can have billions of offsets without records, which need no files of their own.
+        let records = self.node.shen.records().with_isolation(Isolation::ReadUncommitted);
+        while planned.offsets.end < gap.end && records.partition(self.id)?.has_gaps {
+            let next = records.reader(self.id, Offset(planned.offsets.end), 1).await?.next_header();
+            let end = next
+                .filter(|it| it.records() == 0)
+                .map(|it| it.base_offset as u64 + it.offset_count());
+            let Some(end) = end.filter(|end| *end > planned.offsets.end) else { break };
+            planned.offsets.end = end.min(gap.end);
         }
+        Ok(planned)
     }
 
     fn is_due(&mut self, gap: &Range<u64>) -> bool {

@@ -58,6 +58,11 @@ impl Administration {
             let CreateLog { name, schema, validate_only, .. } = create;
             check_changeable(&name, false)?;
             self.check_name_is_free(name.as_str())?;
+            if !self.for_cluster && self.view.directory().check_not_mirrored(&name).is_err() {
+                let message =
+                    format!("a mirror is creating the log '{name}'; see `pyralog mirror status`");
+                return Err(ApiError::new(ErrorCode::Unavailable, message));
+            }
             let partitions = create.partitions.unwrap_or(self.view.settings.default_partitions);
             self.check_partitions(partitions)?;
             let mut settings = self.view.settings.log_settings.clone();

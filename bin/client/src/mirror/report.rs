@@ -154,7 +154,8 @@ pub(super) fn describe_promotion(
         }
     };
     let text = lines(promoted.map(line));
-    if text.is_empty() { "these logs were promoted already".to_owned() } else { text }
+    let text = if text.is_empty() { "these logs were promoted already".to_owned() } else { text };
+    paragraphs([text, lines(after.problems.iter().map(|problem| format!("warning: {problem}")))])
 }
 
 fn escape_line(text: &str) -> String {

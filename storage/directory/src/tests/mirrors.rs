@@ -35,11 +35,10 @@ fn claim(mirror: &str, log: &str) -> DirectoryCommand {
     let (stage, settings) =
         (MirrorStage::Mirroring, [("retention.ms".to_owned(), "7".to_owned())].into());
     let entry = MirroredLog {
-        mirror: mirror.to_owned(),
-        stage,
         topic_id: [3; 16],
         settings,
         complete_ms: 2,
+        ..MirroredLog::new(mirror, stage)
     };
     change(mirror, log, MirroredLogChange::Claim(entry))
 }
@@ -91,26 +90,27 @@ fn a_log_that_clients_may_have_written_is_never_mirrored() {
     run(&mut directory, [create("own", 1, 1), create_mirror("other"), promote("a")]);
     assert!(!is_read_only(&directory, "a") && is_read_only(&directory, "b"));
     let back = MirroredLogChange::Stage { from: PROMOTED, to: MirrorStage::Mirroring };
-    let release = change("old", "a", MirroredLogChange::Release);
+
     for command in [
         claim("old", "own"),
         claim("other", "a"),
         claim("other", "b"),
         change("old", "a", back),
         promote("a"),
-        release,
     ] {
         refused(&directory, command);
     }
 }
 
 #[test]
-fn a_deleted_log_is_claimed_again_only_after_its_release() {
+fn a_deletion_frees_the_name_unless_the_log_is_being_replaced() {
     let mut directory = mirroring();
-    run(&mut directory, [delete(1)]);
-    assert!(!is_read_only(&directory, "a"));
-    refused(&directory, claim("old", "a"));
-    run(&mut directory, [change("old", "a", MirroredLogChange::Release), claim("old", "a")]);
+    let replace =
+        MirroredLogChange::Stage { from: MirrorStage::Mirroring, to: MirrorStage::Replacing };
+    run(&mut directory, [promote("a"), delete(1), change("old", "b", replace), delete(2)]);
+    let stages = Vec::from_iter(directory.mirrors().logs.values().map(|log| log.stage));
+    assert_eq!(stages, [MirrorStage::Deleted, MirrorStage::Mirroring]);
+    run(&mut directory, [claim("old", "a")]);
     assert!(is_read_only(&directory, "a"));
 }
 
@@ -135,10 +135,17 @@ fn the_fixture_of_mirrors_is_read_and_written_unchanged() {
         MirroredLogChange::Stage { from: MirrorStage::Mirroring, to: promoting },
     );
     let (settings, time) =
-        (MirroredLogChange::Settings(Default::default()), MirroredLogChange::CompleteAt(3));
+        (MirroredLogChange::Topic([4; 16], Default::default()), MirroredLogChange::CompleteAt(3));
     run(
         &mut directory,
-        [change("old", "a", settings), change("old", "a", time), promote("a"), last],
+        [
+            change("old", "a", settings),
+            change("old", "a", time),
+            promote("a"),
+            change("old", "b", MirroredLogChange::ForgetDivergence),
+            change("old", "b", MirroredLogChange::Diverged(LogNumber(2), vec![0])),
+            last,
+        ],
     );
     // The digests of the history in the snapshot cover the bytes of the commands.
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/v15.snapshot");
