@@ -17,6 +17,7 @@ use pyralog_durable::{DurableActors, DurableSettings};
 use pyralog_env::{Clock, Disk, Entropy};
 use pyralog_http::{HttpArguments, HttpLimits, NodeInfo, Readiness, http_child};
 use pyralog_messaging::{Messaging, MessagingArguments, messaging_child};
+use pyralog_mirror::Mirrors;
 use pyralog_model::{ClusterId, NodeName, StoreId};
 use pyralog_partition::{StoreGauges, StoreHandle};
 use pyralog_pharaoh::{
@@ -106,6 +107,8 @@ pub struct NodeTree {
     pub durable: Option<DurableActors>,
     /// The backups, on a Pyramid with a bucket.
     pub backups: Option<Arc<Backups>>,
+    /// The mirrors, on a Pyramid.
+    pub mirrors: Option<Arc<Mirrors>>,
     /// The actors of an embedding program, on a Pyramid.
     pub users: UserActors,
     /// Whether the data directory can be written.
@@ -218,7 +221,7 @@ pub async fn start_node_with(
         durable: durable.clone(),
         programs,
         backups: backups.clone(),
-        mirrors,
+        mirrors: mirrors.clone(),
         pharaoh: pharaoh.clone(),
         tree: Arc::clone(&tree_cell),
         node_info: arguments.node_info,
@@ -237,6 +240,7 @@ pub async fn start_node_with(
         tree,
         access,
         backups,
+        mirrors,
         reports,
         pharaoh,
         shen,

@@ -1,6 +1,7 @@
 //! The state of a run that faults, clients and checks share. They are tasks of one thread.
 
 use crate::bucket::SimBucket;
+use crate::mirror::{MirrorRun, MirrorShape};
 use crate::model::{LogKind, PartitionModel, RETENTION};
 use crate::random::Random;
 use crate::report::{count, fail, note, require};
@@ -12,7 +13,7 @@ use pyralog_directory::Directory;
 use pyralog_model::{ClusterId, LogNumber, NodeNumber, PartitionId};
 use pyralog_scheduler::elapsed;
 use pyralog_shen::{CreateLog, PartitionCopies};
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::fmt::Display;
 use std::ops::Range;
 use std::rc::Rc;
@@ -40,6 +41,8 @@ pub struct RunShape {
     pub has_bucket: bool,
     /// Workers process the log `events`. All disks are lost, and a new cluster is restored from the bucket.
     pub has_restore: bool,
+    /// The cluster mirrors a simulated source.
+    pub mirror: Option<MirrorShape>,
 }
 
 pub struct Cluster {
@@ -53,6 +56,8 @@ pub struct Cluster {
     pub tickets: TicketModel,
     pub actors: ActorModel,
     pub access: AccessModel,
+    /// It is set when the mirror has created its log.
+    pub mirror: OnceCell<Rc<MirrorRun>>,
     /// No fault is in effect, and the cluster was whole after the last one.
     pub is_calm: Cell<bool>,
     /// The data of a node was destroyed, and the cluster has not been whole since.
@@ -104,6 +109,7 @@ impl Cluster {
             tickets: TicketModel::default(),
             actors: ActorModel::default(),
             access: AccessModel::default(),
+            mirror: OnceCell::new(),
             is_calm: Cell::new(false),
             has_damage: Cell::new(false),
             has_recovered: Cell::new(false),
@@ -168,6 +174,12 @@ impl Cluster {
 
     pub fn partitions(&self) -> Vec<Rc<PartitionModel>> {
         self.partitions.borrow().clone()
+    }
+
+    /// Like `partitions`, with those of the mirror.
+    pub fn movable_partitions(&self) -> Vec<Rc<PartitionModel>> {
+        let mirrored = self.mirror.get().into_iter().flat_map(|run| run.movable_partitions());
+        self.partitions().into_iter().chain(mirrored).collect()
     }
 
     pub fn add_partition(&self, model: Rc<PartitionModel>) {

@@ -5,6 +5,7 @@
 //!                                               ├─ faults     kills, cuts, restores, moves …
 //!                                               ├─ workload   clients, which check every answer
 //!                                               ├─ bucket     the object store, and its checks
+//!                                               ├─ mirror     a simulated Kafka source, and the checks of its copy
 //!                                               ├─ restore    the loss of all disks, and a new cluster
 //!                                               └─ world      nodes, their disks and their network
 //! ```
@@ -27,6 +28,7 @@ mod bucket;
 mod cluster;
 mod expectations;
 mod faults;
+mod mirror;
 mod model;
 mod random;
 mod report;

@@ -9,7 +9,6 @@ use crate::bucket::{
 };
 use crate::cluster::{Cluster, RunShape};
 use crate::expectations::{check_end_of_run, wait_until_whole};
-use crate::faults;
 use crate::model::{LogKind, PartitionModel};
 use crate::report::{add, count, note, require};
 use crate::run::start_nodes;
@@ -18,6 +17,7 @@ use crate::workload::kafka::{self, TopicPartition};
 use crate::workload::reads::{answered, fetch_from_leader, kafka_error};
 use crate::workload::session::TransactionSession;
 use crate::workload::{self, bank, produce, sequence, tickets};
+use crate::{faults, mirror};
 use futures::FutureExt;
 use futures::future::join_all;
 use pyralog_directory::RestoreStage;
@@ -46,6 +46,7 @@ pub async fn lose_and_restore(old: &Rc<Cluster>) {
     let logs =
         [("events", LogKind::Plain), ("states", LogKind::Compacted), ("archive", LogKind::Tiered)];
     join_all(logs.map(|(name, kind)| old.create_log(name, kind, 1))).await;
+    mirror::create(old).await;
     tickets::start(old).await;
     bank::prepare(old).await;
     bank::start_consumers(old);
@@ -89,8 +90,10 @@ pub async fn lose_and_restore(old: &Rc<Cluster>) {
     new.partitions().into_iter().for_each(|model| drop(spawn_local(produce(new.clone(), model))));
     workload::start(&new);
     bank::start_consumers(&new);
+    mirror::resume_after_restore(old, &new).await;
     new.random.sleep(500..1_500).await;
     check_end_of_run(&new).await;
+    mirror::check_end(&new).await;
     let attempt = async || bank::check_end(&new, events.sent()).await;
     new.eventually("each event has its outputs", attempt).await;
     count("restores: clusters");

@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, RunShape};
 use crate::expectations::{check_end_of_run, wait_until_whole};
+use crate::mirror::{self, MirrorShape};
 use crate::model::LogKind;
 use crate::random::Random;
 use crate::report::{self, note};
@@ -39,6 +40,7 @@ async fn run_cluster(seed: u64) {
         has_bucket: Series::of(seed).has_bucket
             || Series::of(seed).has_transactions && seed.is_multiple_of(2),
         has_restore: Series::of(seed).has_restore,
+        mirror: MirrorShape::of(seed),
     };
     let shape = if shape.has_restore { restore::shape_of(shape) } else { shape };
     note(format_args!("{shape:?}"));
@@ -62,6 +64,7 @@ async fn run_cluster(seed: u64) {
     }
     wait_until_whole(&cluster).await;
     check_end_of_run(&cluster).await;
+    mirror::check_end(&cluster).await;
     if shape.has_bucket {
         bucket::check_backups(&cluster).await;
         // The planner would replace the replica that is behind.
@@ -119,8 +122,8 @@ async fn create_logs(cluster: &Rc<Cluster>) {
         logs.push(("archive", kind, 1));
         logs.extend(random.chance(30).then_some(("history", LogKind::TieredExpiring, 1)));
     }
-    join_all(
-        logs.into_iter().map(|(name, kind, partitions)| cluster.create_log(name, kind, partitions)),
-    )
-    .await;
+    let logs =
+        logs.into_iter().map(|(name, kind, partitions)| cluster.create_log(name, kind, partitions));
+    tokio::join!(join_all(logs), mirror::create(cluster));
+    mirror::start_changes(cluster);
 }

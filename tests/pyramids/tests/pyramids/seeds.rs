@@ -1,5 +1,6 @@
 //! The tests. The scheduler takes over its process, so each run is a child process of this program.
 
+use crate::mirror::sources_folder;
 use crate::report::{COUNT_PREFIX, FAILURE_PREFIX};
 use crate::series::{SERIES, Series};
 use pyralog_effort::{choose, number, seed_offset};
@@ -7,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::FileExt;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -58,7 +59,12 @@ fn run_child(seed: u64, bug: Option<&str>, processor: usize) -> RunOutcome {
     command.env_remove("PYRALOG_BUG");
     command.env(CHILD_VARIABLE, processor.to_string()).env("PYRALOG_SEED", seed.to_string());
     command.envs(bug.map(|bug| ("PYRALOG_BUG", bug)));
-    let ended = command.output().expect("a child process starts");
+    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
+    let child = child.expect("a child process starts");
+    let sources = sources_folder(child.id());
+    let ended = child.wait_with_output().expect("its output is readable");
+    // A run can end at any point, so it cannot do this itself. Only a run with a mirror has the folder.
+    let _ = std::fs::remove_dir_all(sources);
     let output = String::from_utf8_lossy(&ended.stdout).into_owned();
     let cause = output.lines().find_map(|line| line.strip_prefix(FAILURE_PREFIX));
     let has_passed = ended.status.success() && output.contains(COUNT_PREFIX);

@@ -30,7 +30,7 @@ pub static SERIES: [Series; 5] = [
         actors_percent: 6,
         runs: 36,
         runs_full: 2_000,
-        counts: &[&FAULT_COUNTS, &EFFECT_COUNTS],
+        counts: &[&FAULT_COUNTS, &EFFECT_COUNTS, &MIRROR_COUNTS],
         bugs: &BUGS,
     },
     Series {
@@ -102,7 +102,24 @@ const EFFECT_COUNTS: [&str; 14] = [
     "truncations",
 ];
 
-const BUGS: [ClusterBug; 2] = [ClusterBug::OneDiskAcknowledges, ClusterBug::GapsAreForgotten];
+const MIRROR_COUNTS: [&str; 9] = [
+    "checked fetches of mirrors",
+    "mirrors: accepted writes",
+    "mirrors: complete partitions",
+    "mirrors: diverged partitions",
+    "mirrors: forced promotions",
+    "mirrors: planned promotions",
+    "mirrors: refused writes",
+    "source: closed connections",
+    "source: new epochs",
+];
+
+const BUGS: [ClusterBug; 4] = [
+    ClusterBug::OneDiskAcknowledges,
+    ClusterBug::GapsAreForgotten,
+    ClusterBug::MirrorCopiesAborts,
+    ClusterBug::MirrorIgnoresPromotion,
+];
 
 const BUCKET_COUNTS: [&str; 22] = [
     "bucket faults: errors",
@@ -180,12 +197,13 @@ const TRANSACTION_BUGS: [ClusterBug; 10] = [
     ClusterBug::FailedShuffleHasNoRows,
 ];
 
-const RESTORE_COUNTS: [&str; 12] = [
+const RESTORE_COUNTS: [&str; 13] = [
     "restores: refused catalogs",
     "checked counters of restore points",
     "restores: delayed points",
     "restores: missing uploads",
     "restores: clusters",
+    "restores: mirrors",
     "restores: points within a sequence",
     "restores: earlier points",
     "restores: lost events",

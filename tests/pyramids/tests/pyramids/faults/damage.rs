@@ -171,7 +171,7 @@ async fn replace_by_hand(
 ) -> Result<(), String> {
     let process = cluster.free_process().ok_or("no node runs")?;
     let directory = cluster.directory().await.ok_or("no answer")?;
-    for model in cluster.partitions() {
+    for model in cluster.movable_partitions() {
         if directory.partition_move(model.id).is_some_and(|change| change.to.contains(&old)) {
             let _ = cancel_move(cluster, &model).await;
         }

@@ -18,7 +18,7 @@ const PARTITIONS_MAX: usize = 5;
 
 /// Gives a partition three random nodes. Returns it if the cluster has accepted that.
 async fn begin_move(cluster: &Cluster) -> Option<Rc<PartitionModel>> {
-    let model = cluster.random.pick(&cluster.partitions())?;
+    let model = cluster.random.pick(&cluster.movable_partitions())?;
     let nodes: Vec<NodeNumber> =
         cluster.pyramids().iter().filter_map(|node| node.number()).collect();
     let mut nodes = cluster.random.shuffled(nodes);

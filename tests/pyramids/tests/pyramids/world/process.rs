@@ -143,10 +143,24 @@ impl NodeProcess {
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
+        let limit = *self.client_timeout.lock().unwrap();
+        self.call_within(limit, request).await
+    }
+
+    /// Like `call`, for a request that needs more time than clients give.
+    pub async fn call_within<T, F>(
+        &self,
+        limit: Duration,
+        request: impl FnOnce(NodeTree) -> F,
+    ) -> Option<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = T> + Send + 'static,
+    {
         let (runtime, tree) =
             self.running.get().filter(|_| self.phase() >= ProcessPhase::Joined)?;
         let mut task = runtime.spawn(request(tree.clone()));
-        let answer = self.while_running(&mut task).await;
+        let answer = self.wait_within(limit, &mut task).await;
         task.abort();
         answer?.ok()
     }
@@ -166,6 +180,10 @@ impl NodeProcess {
     /// Waits for an answer of this process, as long as a client would.
     pub async fn while_running<T>(&self, answer: impl Future<Output = T>) -> Option<T> {
         let limit = *self.client_timeout.lock().unwrap();
+        self.wait_within(limit, answer).await
+    }
+
+    async fn wait_within<T>(&self, limit: Duration, answer: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             answer = timeout(limit, answer) => answer.ok(),
             () = self.reached(ProcessPhase::Ended) => None,

@@ -4,6 +4,7 @@
 use super::process::ProcessStart;
 use super::service::EchoService;
 use super::{BucketClient, Network, UploadShape};
+use crate::mirror::sources_folder;
 use pyralog_backup::TierOptions;
 use pyralog_bucket::Bucket;
 use pyralog_cluster::{Cookie, LinkIdentity, LinkSettings, Links};
@@ -207,7 +208,7 @@ fn pyramid_arguments(
         timing: TIMING,
         // The runs have too few nodes for the usual limit.
         small_cluster_pyramids: 4,
-        mirror_sources_dir: None,
+        mirror_sources_dir: Some(sources_folder(std::process::id())),
         mirror_memory_bytes: 1 << 20,
         kafka_listeners: Arc::new([kafka]),
         tier: start.bucket.clone().map(tier_options),
