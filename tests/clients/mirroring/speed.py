@@ -82,6 +82,7 @@ def lag(site: Site, old: Cluster) -> dict[str, float]:
         producer, began = Producer({"bootstrap.servers": old.bootstrap()}), time.monotonic()
         for number in range(RATE * LAG_S):
             if number % 100 == 0:
+                producer.poll(0)
                 time.sleep(max(0, began + number / RATE - time.monotonic()))
             producer.produce("steady", VALUE, str(number))
         producer.flush(60)
@@ -92,7 +93,9 @@ def lag(site: Site, old: Cluster) -> dict[str, float]:
     while len(delays) < RATE * LAG_S and time.monotonic() < deadline:
         messages = consumer.consume(1_000, 0.01)
         delays += [time.time() * 1e3 - message.timestamp()[1] for message in messages]
+    consumer.close()
     new.destroy()
+    assert len(delays) == RATE * LAG_S, len(delays)
     delays.sort()
     return {
         "records": len(delays),
