@@ -215,6 +215,10 @@ pub struct VerifyMirrorResponse {
     pub equal: u64,
     /// The number of records that compaction has removed on one side.
     pub compacted: u64,
+    /// The offsets that the source still has, but that retention has removed from the start of the log.
+    pub removed: u64,
+    /// In the last response: the offsets of the source after the end of a read-only log.
+    pub not_copied: u64,
     /// The first difference. It ends the comparison.
     pub difference: Option<String>,
 }

@@ -118,6 +118,7 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         ErrorCode::Overloaded
         | ErrorCode::Timeout
         | ErrorCode::ObeliskAway
+        | ErrorCode::SourceUnavailable
         | ErrorCode::LanesExhausted
         | ErrorCode::LeaseHeld => REQUEST_TIMED_OUT,
         ErrorCode::SequenceGap => OUT_OF_ORDER_SEQUENCE_NUMBER,
@@ -173,7 +174,6 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         | ErrorCode::MirrorExists
         | ErrorCode::MirrorDiverged
         | ErrorCode::MirrorGap
-        | ErrorCode::SourceUnavailable
         | ErrorCode::SourceInvalid
         | ErrorCode::SourceActive
         | ErrorCode::KeyNotFound

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use pyralog_bugs::ClusterBug;
 use pyralog_log::ReplicaBatch;
 use pyralog_model::{
-    ApiError, BATCH_HEADER_BYTES, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode,
-    LOG_BATCH_BYTES_MAX, LeaderEpoch, Offset, as_mirrored, batch_from_offset, validate_records,
-    with_transactional_bit,
+    ApiError, BATCH_HEADER_BYTES, BATCH_RECORDS_BYTES_MAX, BatchHeader, CompressionError,
+    ErrorCode, LOG_BATCH_BYTES_MAX, LeaderEpoch, Offset, RecordsError, as_mirrored,
+    batch_from_offset, validate_records, with_transactional_bit,
 };
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -138,8 +138,15 @@ impl BatchReader {
         let has_removals =
             base > position || !is_hidden && header.records() < header.offset_count();
         if !is_hidden && header.records() > 0 {
-            let summary = validate_records(&header, &batch, BATCH_RECORDS_BYTES_MAX)
-                .map_err(|it| damaged(base, it))?;
+            let summary =
+                validate_records(&header, &batch, BATCH_RECORDS_BYTES_MAX).map_err(|error| {
+                    match error {
+                        RecordsError::Compression(CompressionError::TooLarge { .. }) => {
+                            refusal(ErrorCode::RecordTooLarge, base, error)
+                        }
+                        _ => damaged(base, error),
+                    }
+                })?;
             if !header.has_log_append_time() {
                 header.max_timestamp = summary.max_timestamp;
             }
@@ -191,8 +198,8 @@ fn damaged(offset: Offset, cause: impl Display) -> ApiError {
 
 fn refusal(code: ErrorCode, offset: Offset, cause: impl Display) -> ApiError {
     let message = format!(
-        "the source's batch at offset {offset} cannot be stored: {cause}. Repair or delete it there, then run \
-         `pyralog mirror resume`"
+        "the source's batch at offset {offset} cannot be stored: {cause}. Repair it there and run `pyralog mirror resume`. \
+         Or delete the records up to it there, and add --accept-data-loss"
     );
     ApiError::new(code, message)
 }

@@ -7,7 +7,7 @@ mod rounds;
 
 use crate::local_tail::read_tail;
 use crate::mirror::Mirror;
-use crate::partition::{CompactionRules, PartitionMirror};
+use crate::partition::{PartitionMirror, RemovalRules};
 use crate::source::{BrokerConnection, SourcePartition};
 use futures::{FutureExt, StreamExt, stream};
 use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
@@ -29,7 +29,7 @@ const CONCURRENT_TAILS: usize = 8;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Route {
     pub(crate) source: SourcePartition,
-    pub(crate) rules: CompactionRules,
+    pub(crate) rules: RemovalRules,
 }
 
 pub(crate) type Routes = BTreeMap<PartitionId, Route>;
@@ -94,7 +94,7 @@ impl Fetcher {
     }
 
     async fn round(&mut self, routes: &Routes) -> Result<(), ApiError> {
-        let mut connection = match self.connection.take() {
+        let mut connection = match self.connection.take().filter(|it| !it.is_login_ending()) {
             Some(connection) => connection,
             None => {
                 // The broker may have restarted, and lost records.

@@ -23,6 +23,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 pub(crate) const GROUPS_JOB: &str = "groups";
+pub(crate) const LONG_NAME: &str = "its name has more than 249 bytes, so it cannot exist here";
 const INTERVAL: Duration = Duration::from_secs(1);
 const LIST_INTERVAL: Duration = Duration::from_secs(3);
 const CONCURRENT_COMMITS: usize = 16;
@@ -99,9 +100,7 @@ pub(crate) async fn list_groups(
     let calls: Vec<_> = addresses.iter().map(|address| source.call(address, &AskGroups)).collect();
     let mut listing = GroupListing::default();
     for (address, answer) in addresses.iter().zip(join_all(calls).await) {
-        let is_chosen = |group: &SourceGroup| {
-            matches_any(patterns, &group.name) && check_group_name(&group.name).is_ok()
-        };
+        let is_chosen = |group: &SourceGroup| matches_any(patterns, &group.name);
         match answer.flatten() {
             Ok(groups) => listing
                 .groups
@@ -161,9 +160,8 @@ impl Mirror {
         let cluster = ClusterGroups::new(&self.node.groups, &self.node.shen);
         let (mut failure, mut all, mut silent) =
             (listing.errors.first().cloned(), Vec::new(), BTreeSet::new());
-        for (address, group) in
-            listing.groups.iter().filter(|(_, it)| cluster.coordinator(&it.name).is_none())
-        {
+        let is_own = |name| check_group_name(name).is_ok() && cluster.coordinator(name).is_none();
+        for (address, group) in listing.groups.iter().filter(|(_, it)| is_own(&it.name)) {
             if !silent.contains(address) {
                 match self.group_positions(address, &group.name, false).await {
                     Ok(positions) => all.push((group.name.as_str(), positions.offsets)),
@@ -178,7 +176,7 @@ impl Mirror {
         }
         let ids: BTreeSet<PartitionId> =
             all.iter().flat_map(|(_, positions)| positions.keys().copied()).collect();
-        let limits = self.offset_limits(metadata, ids).await?;
+        let limits = self.offset_limits(metadata, ids).await;
         let mut commits = Vec::new();
         for (group, positions) in all {
             let offsets = positions.into_iter().filter_map(|(id, position)| {
@@ -226,13 +224,13 @@ impl Mirror {
         &self,
         metadata: &SourceMetadata,
         ids: BTreeSet<PartitionId>,
-    ) -> Result<BTreeMap<PartitionId, (LogName, Offset)>, ApiError> {
+    ) -> BTreeMap<PartitionId, (LogName, Offset)> {
         let directory = self.node.directory();
         let mut logs = self.logs_with_groups(&directory);
         let is_used =
             |log: &pyralog_directory::LogEntry| log.partition_ids().any(|id| ids.contains(&id));
         // The ends are read after the offsets. If they are unchanged, no offset is past the end at the promotion.
-        for name in self.written_after_promotion(metadata, &directory, is_used).await? {
+        for name in self.written_after_promotion(metadata, &directory, is_used).await.into_keys() {
             logs.remove(&name);
         }
         let name_of = |id: &PartitionId| {
@@ -247,6 +245,6 @@ impl Mirror {
         let ends = self
             .checked_ends(ids.iter().copied().filter(|id| name_of(id).is_some()).collect())
             .await;
-        Ok(ends.into_iter().filter_map(|(id, end)| Some((id, (name_of(&id)?, end)))).collect())
+        ends.into_iter().filter_map(|(id, end)| Some((id, (name_of(&id)?, end)))).collect()
     }
 }

@@ -185,9 +185,11 @@ impl Mirror {
                     .iter_mut()
                     .filter(|(id, led)| !led.has_diverged() || lossy.contains(&id.log))
                 {
-                    let has_gap =
-                        led.stop.take().is_some_and(|cause| cause.code == ErrorCode::MirrorGap);
-                    led.progress.accepts_loss |= has_gap && lossy.contains(&id.log);
+                    let may_have_gap = led
+                        .stop
+                        .take()
+                        .is_some_and(|cause| cause.code != ErrorCode::MirrorDiverged);
+                    led.progress.accepts_loss |= may_have_gap && lossy.contains(&id.log);
                 }
                 self.leaders_changed.notify_one();
             }

@@ -31,12 +31,14 @@ pub(crate) struct LocalTail {
     pub(crate) known_offsets: u64,
 }
 
-/// How compaction may have changed the two sides.
+/// How compaction and retention may have changed the two sides.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct CompactionRules {
+pub(crate) struct RemovalRules {
     /// The topic's `delete.retention.ms`, if it is compacted.
     pub(crate) source_tombstone_ms: Option<i64>,
     pub(crate) is_log_compacted: bool,
+    /// The source had offset 0 when the log was created.
+    pub(crate) begins_at_zero: bool,
 }
 
 /// What a leader knows about its partition. It outlives the machines. Times are in milliseconds since 1970.
@@ -66,7 +68,7 @@ pub(crate) enum Question {
 #[derive(Debug)]
 pub(crate) struct PartitionMirror {
     pub(crate) progress: CopyProgress,
-    rules: CompactionRules,
+    rules: RemovalRules,
     /// Its end includes the batches that the last step has returned.
     tail: LocalTail,
     stage: CopyStage,
@@ -95,7 +97,7 @@ enum CopyStage {
 impl PartitionMirror {
     pub(crate) fn new(
         tail: LocalTail,
-        rules: CompactionRules,
+        rules: RemovalRules,
         mut progress: CopyProgress,
     ) -> PartitionMirror {
         progress.newest_ms =
@@ -125,6 +127,11 @@ impl PartitionMirror {
         self.stage == CopyStage::Copying
     }
 
+    /// True if the source is known to have further records.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.progress.source_end > Some(self.tail.end)
+    }
+
     /// `tombstone_ms` is the topic's current `delete.retention.ms`, if it is known to be compacted. The rules may be older.
     pub(crate) fn on_start(
         &mut self,
@@ -142,7 +149,9 @@ impl PartitionMirror {
             return Err(diverged(format!("it ends before offset {end}")));
         }
         // A new partition begins wherever its source does.
-        let has_begun = end > Offset::ZERO || self.progress.source_end == Some(end);
+        let has_begun = self.rules.begins_at_zero
+            || end > Offset::ZERO
+            || self.progress.source_end == Some(end);
         if start > end && has_begun && !self.progress.accepts_loss {
             let message = format!(
                 "the source has removed the offsets {end} to {} before they were copied; \
@@ -171,7 +180,11 @@ impl PartitionMirror {
                 found.end
             ))),
             // A source forgets the epochs of the records that it has removed.
-            Some(found) if found.epoch < epoch && self.progress.source_start < Some(end) => {
+            Some(found)
+                if found.epoch < epoch
+                    && self.progress.source_start < Some(end)
+                    && self.rules.source_tombstone_ms.is_none() =>
+            {
                 Err(diverged(format!(
                     "it has lost its leader epoch {epoch}, which ends this log at offset {end}"
                 )))
@@ -284,8 +297,9 @@ impl PartitionMirror {
         {
             let message = format!(
                 "the source has compacted offsets after {end} while the mirror was behind for longer than \
-                 delete.retention.ms, so this log may keep keys that are deleted there; run \
-                 `pyralog mirror resume --from-scratch --log LOG`"
+                 delete.retention.ms, so this log may keep keys that are deleted there. Give the topic a \
+                 delete.retention.ms above the time of a whole copy, and run `pyralog mirror resume --from-scratch \
+                 --log LOG`. If no key was deleted meanwhile, `pyralog mirror resume --accept-data-loss --log LOG` goes on"
             );
             return Err(ApiError::new(ErrorCode::MirrorGap, message));
         }

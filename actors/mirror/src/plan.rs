@@ -1,20 +1,28 @@
 //! Checks a new mirror against its source, and creates it.
 
 use crate::grants::grant_command;
-use crate::group_offsets::list_groups;
+use crate::group_offsets::{LONG_NAME, list_groups};
 use crate::mirrors::Mirrors;
 use crate::patterns::matches;
-use crate::source::{AskAcls, OffsetKind, SourceClient, SourceMetadata, source_invalid};
-use crate::topic_settings::settings_of;
+use crate::source::{
+    AskAcls, AskGroupOffsets, AskRecords, OffsetKind, SourceClient, SourceGroup, SourceMetadata,
+    SourcePartitionId, source_invalid,
+};
+use crate::topic_settings::{settings_of, tombstone_ms};
 use crate::topics::{SCHEMAS_LOG, chosen_topics, local_settings, new_log};
+use futures::{StreamExt, stream};
 use pyralog_api::{CreateMirrorRequest, MirrorPlan, PlannedLog};
 use pyralog_directory::{DirectoryCommand, FeatureLevel, MirrorCommand, MirrorEntry, MirrorState};
-use pyralog_model::{ApiError, Durability, ErrorCode, LogName, LogSettings};
+use pyralog_groups::check_group_name;
+use pyralog_model::{ApiError, Durability, ErrorCode, LogName, LogSettings, Offset};
 use pyralog_shen::CreateLog;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 const NAME_BYTES_MAX: usize = 64;
 const PATTERNS_BYTES_MAX: usize = 16_000;
+const CONCURRENT_GROUPS: usize = 8;
+const SHORT_TOMBSTONE_MS: i64 = 3_600_000;
 const RATE_MIN: u64 = 10_000;
 
 impl Mirrors {
@@ -100,15 +108,25 @@ impl Mirrors {
         }
         let unused =
             entry.logs.iter().filter(|pattern| !names.iter().any(|name| matches(pattern, name)));
-        notes.extend(unused.map(|pattern| format!("no topic matches {pattern:?} yet")));
+        notes.extend(unused.map(|pattern| {
+            format!("no topic matches {pattern:?} yet, or the login may not describe it")
+        }));
         let ids = || {
             topics.iter().flat_map(|(name, topic)| {
                 (0..topic.partitions()).map(move |it| (name.to_string(), it))
             })
         };
         let ids: Vec<_> = ids().collect();
-        let starts = source.offsets(metadata, ids.clone(), OffsetKind::Start).await?;
-        let ends = source.offsets(metadata, ids, OffsetKind::StableEnd).await?;
+        let starts = source.each_offset(metadata, ids.clone(), OffsetKind::Start).await;
+        let ends = source.each_offset(metadata, ids, OffsetKind::StableEnd).await;
+        if let Some(error) = starts.values().chain(ends.values()).find_map(|it| it.as_ref().err()) {
+            // One partition without a leader must not keep all others waiting.
+            if error.code != ErrorCode::SourceUnavailable || ends.values().all(Result::is_err) {
+                return Err(error.clone());
+            }
+            notes.insert(format!("some partitions will wait: {error}"));
+        }
+        check_read_rights(source, metadata, &ends).await?;
         for ((name, topic), settings) in
             topics.iter().zip(settings_of(source, metadata, &names).await?)
         {
@@ -121,10 +139,18 @@ impl Mirrors {
             checked
                 .map_err(|error| ApiError::new(error.code, format!("topic '{name}': {error}")))?;
             let length = |number| {
-                ends[&(name.to_string(), number)]
-                    .0
-                    .saturating_sub(starts[&(name.to_string(), number)].0)
+                let id = (name.to_string(), number);
+                starts[&id]
+                    .as_ref()
+                    .ok()
+                    .zip(ends[&id].as_ref().ok())
+                    .map_or(0, |(start, end)| end.0.saturating_sub(start.0))
             };
+            if let Some(kept_ms) =
+                tombstone_ms(&settings.copied).filter(|ms| *ms < SHORT_TOMBSTONE_MS)
+            {
+                notes.insert(format!("topic '{name}' has delete.retention.ms={kept_ms}; a copy that takes longer can miss tombstones, and stops"));
+            }
             if local_settings(entry, name, &settings.copied).count() < entry.settings.len() {
                 notes.insert(format!("topic '{name}' does not get all settings of --set, because it is compacted or has schemas"));
             }
@@ -143,7 +169,30 @@ impl Mirrors {
                 .first()
                 .map(|error| format!("the list of groups is incomplete: {error}")),
         );
-        let groups = listing.groups.into_iter().map(|(_, group)| group.name).collect();
+        let (chosen, mut groups) = (BTreeSet::from_iter(names), Vec::new());
+        let asked = Vec::from_iter(
+            listing
+                .groups
+                .iter()
+                .map(|(address, it)| reads_any(source, address, &it.name, &chosen)),
+        );
+        let answers: Vec<_> = stream::iter(asked).buffered(CONCURRENT_GROUPS).collect().await;
+        for ((_, SourceGroup { name, .. }), reads) in listing.groups.into_iter().zip(answers) {
+            match reads {
+                Ok(false) => {}
+                Ok(true) if check_group_name(&name).is_ok() => groups.push(name),
+                Ok(true) => _ = notes.insert(format!("group {name:?} is not copied: {LONG_NAME}")),
+                Err(error) => {
+                    _ = notes.insert(format!("the offsets of group {name:?} are unknown: {error}"))
+                }
+            }
+        }
+        if groups.is_empty() && !entry.groups.is_empty() && listing.errors.is_empty() {
+            notes.insert(
+                "no group has offsets in these topics yet, or the login may not describe it"
+                    .to_owned(),
+            );
+        }
         Ok(MirrorPlan {
             source_cluster: metadata.cluster.clone(),
             logs,
@@ -152,6 +201,43 @@ impl Mirrors {
             notes: notes.into_iter().collect(),
         })
     }
+}
+
+/// Fetches from the end of one partition of each topic. No other request needs the right to read.
+async fn check_read_rights(
+    source: &SourceClient,
+    metadata: &SourceMetadata,
+    ends: &BTreeMap<SourcePartitionId, Result<Offset, ApiError>>,
+) -> Result<(), ApiError> {
+    let (mut by_broker, mut topics) = (BTreeMap::<&str, Vec<_>>::new(), BTreeSet::new());
+    for ((topic, number), end) in ends {
+        if let (Ok(end), Ok((address, partition))) = (end, metadata.leader_of(topic, *number))
+            && topics.insert(topic)
+        {
+            by_broker.entry(address).or_default().push((partition, *end));
+        }
+    }
+    for (address, partitions) in by_broker {
+        let request = AskRecords { partitions: &partitions, bytes_max: 1, wait: Duration::ZERO };
+        let Ok(mut fetched) = source.call(address, &request).await else { continue };
+        let mut errors =
+            partitions.iter().filter_map(|(it, _)| it.take_answer(&mut fetched.partitions).err());
+        errors.find(|error| error.code == ErrorCode::SourceInvalid).map_or(Ok(()), Err)?;
+    }
+    Ok(())
+}
+
+/// True if the group has an offset in one of these topics.
+async fn reads_any(
+    source: &SourceClient,
+    address: &str,
+    group: &str,
+    topics: &BTreeSet<&str>,
+) -> Result<bool, ApiError> {
+    let offsets = source.call(address, &AskGroupOffsets { group, is_stable: false }).await??;
+    Ok(offsets
+        .iter()
+        .any(|((topic, _), offset)| topics.contains(topic.as_str()) && !matches!(offset, Ok(None))))
 }
 
 async fn add_grants(plan: &mut MirrorPlan, source: &SourceClient, metadata: &SourceMetadata) {

@@ -21,7 +21,7 @@ use pyralog_directory::{
     Directory, LogEntry, MirrorStage, MirrorState, MirroredLog, MirroredLogChange,
 };
 use pyralog_model::{ApiError, ErrorCode, LogName, Offset};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -32,6 +32,13 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 type SourceEnds = BTreeMap<SourcePartitionId, Offset>;
+
+/// Whether a topic has got records after its promotion.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LateWrites {
+    Found,
+    Unknown,
+}
 
 impl Mirrors {
     /// Promotes logs, and returns when clients can write to them.
@@ -91,7 +98,12 @@ impl Mirror {
         };
         let metadata = self.metadata(Duration::ZERO).await.map_err(with_remedy)?;
         self.check_all_are_created(selection, &metadata)?;
-        let ends = self.source_ends(&metadata, logs, OffsetKind::End).await.map_err(with_remedy)?;
+        let ends = self.source_ends(&metadata, logs, OffsetKind::End).await.map_err(|error| {
+            ApiError::new(
+                error.code,
+                format!("{error}. Nothing was promoted; --log promotes the other logs"),
+            )
+        })?;
         sleep(QUIET_TIME).await;
         for (kind, cause) in [
             (OffsetKind::End, "got records within the last 5 s; stop its producers"),
@@ -221,43 +233,50 @@ impl Mirror {
         self.source.offsets(metadata, ids, kind).await
     }
 
-    /// The logs whose topics have changed since their planned promotion, among those that `is_watched` accepts.
+    /// The logs whose topics have or may have changed since their planned promotion, among those that `is_watched` accepts.
     pub(crate) async fn written_after_promotion(
         &self,
         metadata: &SourceMetadata,
         directory: &Directory,
         is_watched: impl Fn(&LogEntry) -> bool,
-    ) -> Result<Vec<LogName>, ApiError> {
-        let (mut logs, mut promoted) = (Vec::new(), Vec::new());
+    ) -> BTreeMap<LogName, LateWrites> {
+        let (mut ids, mut promoted) = (Vec::new(), Vec::new());
         for (log, mirrored) in self.logs(directory) {
             if let MirrorStage::Promoted { source_ends: Some(sum) } = mirrored.stage
                 && is_watched(log)
-                && metadata.topics.contains_key(log.name.as_str())
+                && let Some(topic) = metadata.topics.get(log.name.as_str())
             {
-                logs.push((log, mirrored));
+                ids.extend((0..topic.partitions()).map(|number| (log.name.to_string(), number)));
                 promoted.push((&log.name, sum));
             }
         }
-        let ends = self.source_ends(metadata, &logs, OffsetKind::End).await?;
-        Ok(promoted
-            .into_iter()
-            .filter(|(name, sum)| sum_of(&ends, name) != *sum)
-            .map(|(name, _)| name.clone())
-            .collect())
+        let (mut ends, mut silent) = (SourceEnds::new(), BTreeSet::new());
+        for (id, end) in self.source.each_offset(metadata, ids, OffsetKind::End).await {
+            match end {
+                Ok(end) => _ = ends.insert(id, end),
+                Err(_) => _ = silent.insert(id.0),
+            }
+        }
+        let changed =
+            promoted.into_iter().filter_map(|(name, sum)| match silent.contains(name.as_str()) {
+                true => Some((name.clone(), LateWrites::Unknown)),
+                false => (sum_of(&ends, name) != sum).then(|| (name.clone(), LateWrites::Found)),
+            });
+        changed.collect()
     }
 
     /// A warning for each topic that got records after its promotion. Pyralog cannot fence the source.
-    pub(crate) async fn late_records(
-        &self,
-        metadata: &SourceMetadata,
-    ) -> Result<Vec<String>, ApiError> {
-        let late = self.written_after_promotion(metadata, &self.node.directory(), |_| true).await?;
-        let warning = |name| {
-            format!(
+    pub(crate) async fn late_records(&self, metadata: &SourceMetadata) -> Vec<String> {
+        let late = self.written_after_promotion(metadata, &self.node.directory(), |_| true).await;
+        let warning = |(name, writes)| match writes {
+            LateWrites::Found => format!(
                 "topic '{name}' got records after its promotion, which are not copied; move its producers, and send them again"
-            )
+            ),
+            LateWrites::Unknown => format!(
+                "topic '{name}' does not answer, so records after its promotion would not be noticed"
+            ),
         };
-        Ok(late.iter().map(warning).collect())
+        late.into_iter().map(warning).collect()
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::divergences::stored_stop;
 use crate::fetcher::{Fetcher, Route, Routes};
 use crate::mirror::Mirror;
-use crate::partition::{CompactionRules, diverged};
+use crate::partition::{RemovalRules, diverged};
 use crate::source::{SourceMetadata, lock};
 use crate::topic_settings::tombstone_ms;
 use pyralog_behaviour::{ChildSpec, DynamicChildren, JobPause, JobResult, PeriodicJob, Vitals};
@@ -64,14 +64,19 @@ impl RouterJob {
             self.mirror.stop(id, cause);
             return Ok(None);
         }
-        if !metadata.topic(log.name.as_str())?.may_have_id(mirrored.topic_id) {
+        let topic = metadata.topic(log.name.as_str()).map_err(|error| {
+            let remedy = "If it is deleted, keep this log with `pyralog mirror promote --accept-data-loss --log LOG`, or delete the log";
+            ApiError::new(error.code, format!("{error}. {remedy}"))
+        })?;
+        if !topic.may_have_id(mirrored.topic_id) {
             self.mirror.stop(id, diverged("its topic was deleted and created again"));
             return Ok(None);
         }
         let (address, source) = metadata.leader_of(log.name.as_str(), id.partition.0)?;
-        let rules = CompactionRules {
+        let rules = RemovalRules {
             source_tombstone_ms: tombstone_ms(&mirrored.settings),
             is_log_compacted: log.settings.cleanup.policy.compacts(),
+            begins_at_zero: !mirrored.trimmed.contains(&id.partition.0),
         };
         Ok(Some((address.to_owned(), Route { source, rules })))
     }

@@ -12,7 +12,7 @@ pub use requests::read_any_response;
 pub(crate) use requests::*;
 
 use file::SourceFile;
-use futures::future::try_join_all;
+use futures::future::join_all;
 use pyralog_env::Entropy;
 use pyralog_model::{ApiError, ErrorCode, Offset};
 use std::collections::BTreeMap;
@@ -72,7 +72,7 @@ impl SourceClient {
         address: &str,
         request: &R,
     ) -> Result<R::Answer, ApiError> {
-        let idle = lock(&self.idle).remove(address);
+        let idle = lock(&self.idle).remove(address).filter(|it| !it.is_login_ending());
         // Brokers close idle connections.
         if let Some(connection) = idle
             && let Ok(answer) = self.call_on(connection, request).await
@@ -127,21 +127,53 @@ impl SourceClient {
         partitions: impl IntoIterator<Item = SourcePartitionId>,
         kind: OffsetKind,
     ) -> Result<BTreeMap<SourcePartitionId, Offset>, ApiError> {
-        let mut by_broker = BTreeMap::<&str, Vec<SourcePartition>>::new();
+        let offsets = self.each_offset(metadata, partitions, kind).await.into_iter();
+        offsets.map(|(id, offset)| Ok((id, offset?))).collect()
+    }
+
+    /// Like `offsets`, but a partition without an answer fails no other one.
+    pub(crate) async fn each_offset(
+        &self,
+        metadata: &SourceMetadata,
+        partitions: impl IntoIterator<Item = SourcePartitionId>,
+        kind: OffsetKind,
+    ) -> BTreeMap<SourcePartitionId, Result<Offset, ApiError>> {
+        let (mut by_broker, mut all) =
+            (BTreeMap::<&str, Vec<SourcePartition>>::new(), BTreeMap::new());
         for (topic, number) in partitions {
-            let (address, partition) = metadata.leader_of(&topic, number)?;
-            by_broker.entry(address).or_default().push(partition);
+            match metadata.leader_of(&topic, number) {
+                Ok((address, partition)) => by_broker.entry(address).or_default().push(partition),
+                Err(error) => _ = all.insert((topic, number), Err(error)),
+            }
         }
         let mut calls = Vec::new();
         for (address, partitions) in by_broker {
             calls.push(async move {
                 let mut answers =
-                    self.call(address, &AskOffsets { partitions: &partitions, kind }).await?;
-                let take = |it: &SourcePartition| Ok((it.id(), it.take_answer(&mut answers)?));
-                partitions.iter().map(take).collect::<Result<Vec<_>, ApiError>>()
+                    self.call(address, &AskOffsets { partitions: &partitions, kind }).await;
+                let mut take = |it: &SourcePartition| {
+                    it.take_answer(answers.as_mut().map_err(|error| error.clone())?)
+                };
+                Vec::from_iter(partitions.iter().map(|it| (it.id(), take(it))))
             });
         }
-        Ok(try_join_all(calls).await?.into_iter().flatten().collect())
+        all.extend(join_all(calls).await.into_iter().flatten());
+        all
+    }
+
+    /// True if the login may not see all topics. Kafka then leaves them out of its answers without a word.
+    pub(crate) async fn may_hide_topics(&self, address: &str) -> bool {
+        let probe = SourcePartition {
+            topic: "pyralog-mirror-probe".to_owned(),
+            topic_id: [0; 16],
+            number: 0,
+            leader_epoch: -1,
+        };
+        let request =
+            AskOffsets { partitions: std::slice::from_ref(&probe), kind: OffsetKind::End };
+        let answer =
+            self.call(address, &request).await.and_then(|mut all| probe.take_answer(&mut all));
+        answer.is_err_and(|error| error.code == ErrorCode::SourceInvalid)
     }
 }
 

@@ -4,13 +4,13 @@ use crate::mirror::Mirror;
 use crate::orders::MirrorOrder;
 use crate::patterns::matches_any;
 use crate::router::METADATA_INTERVAL;
-use crate::source::{SourceMetadata, SourceTopic};
+use crate::source::{OffsetKind, SourceMetadata, SourceTopic};
 use crate::topic_settings::{Settings, settings_of, tombstone_ms};
 use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_directory::{
     Directory, MirrorEntry, MirrorStage, MirrorTable, MirroredLog, MirroredLogChange,
 };
-use pyralog_model::{ApiError, LogName};
+use pyralog_model::{ApiError, LogName, Offset};
 use pyralog_shen::CreateLog;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,12 +50,7 @@ impl PeriodicJob for TopicsJob {
         if mirror.node.is_maintainer() && directory.restoring_from().is_none() {
             let followed = async {
                 let metadata = mirror.metadata(Duration::ZERO).await?;
-                problems.extend(
-                    mirror
-                        .late_records(&metadata)
-                        .await
-                        .unwrap_or_else(|error| vec![error.message]),
-                );
+                problems.extend(mirror.late_records(&metadata).await);
                 mirror.follow_topics(&metadata, &mut problems).await
             };
             result = followed.await.and(mirror.store_complete_times().await);
@@ -180,7 +175,8 @@ impl Mirror {
         for ((name, topic), settings) in
             topics.iter().zip(settings_of(&self.source, metadata, &names).await?)
         {
-            let followed = async { self.follow_topic(name, topic, settings?.copied).await };
+            let followed =
+                async { self.follow_topic(metadata, name, topic, settings?.copied).await };
             problems.extend(followed.await.err().map(|error| format!("topic '{name}': {error}")));
         }
         Ok(())
@@ -188,6 +184,7 @@ impl Mirror {
 
     async fn follow_topic(
         &self,
+        metadata: &SourceMetadata,
         name: &LogName,
         topic: &SourceTopic,
         settings: Settings,
@@ -207,8 +204,15 @@ impl Mirror {
                 shen.admin()
                     .create_log(CreateLog { validate_only: true, ..create.clone() })
                     .await?;
+                let ids = (0..topic.partitions()).map(|number| (name.to_string(), number));
+                let starts =
+                    self.source.each_offset(metadata, ids, OffsetKind::Start).await.into_iter();
+                let trimmed = starts
+                    .filter(|(_, start)| *start != Ok(Offset::ZERO))
+                    .map(|((_, number), _)| number);
                 let new = MirroredLog {
                     topic_id: topic.id,
+                    trimmed: trimmed.collect(),
                     settings,
                     complete_ms: self.node.now_ms(),
                     ..MirroredLog::new(&self.name, MirrorStage::Mirroring)
@@ -217,6 +221,7 @@ impl Mirror {
                     None => vec![MirroredLogChange::Claim(new)],
                     Some(_) => vec![
                         MirroredLogChange::Topic(new.topic_id, new.settings),
+                        MirroredLogChange::Trimmed(new.trimmed),
                         MirroredLogChange::CompleteAt(new.complete_ms),
                     ],
                 };

@@ -78,11 +78,17 @@ impl Mirror {
                 self.source.offsets(&metadata, [partition.id()], kind).await?[&partition.id()],
             )
         };
-        let from = Offset(request.from).max(local.log_start).max(offset(OffsetKind::Start).await?);
+        let wanted = Offset(request.from).max(offset(OffsetKind::Start).await?);
+        let from = wanted.max(local.log_start);
         let source_end = offset(OffsetKind::StableEnd).await?;
         let until = request.until.map_or(local.high, Offset).min(local.high).min(source_end);
         let mut comparison = Comparison {
-            response: VerifyMirrorResponse { next: until.0, until: until.0, ..Default::default() },
+            response: VerifyMirrorResponse {
+                next: until.0,
+                until: until.0,
+                removed: from.min(source_end).0.saturating_sub(wanted.0),
+                ..Default::default()
+            },
             is_topic_compacted: tombstone_ms(&mirrored.settings).is_some(),
             is_log_compacted: log.settings.cleanup.policy.compacts(),
         };
@@ -120,6 +126,9 @@ impl Mirror {
                 "the source ends at offset {source_end}, and the log at {}",
                 local.high
             ));
+        }
+        if response.next >= response.until && mirrored.stage.is_read_only() {
+            response.not_copied = source_end.0.saturating_sub(local.high.0);
         }
         Ok(comparison.response)
     }

@@ -78,6 +78,8 @@ pub struct MirroredLog {
     pub complete_ms: i64,
     /// The partitions whose source has lost copied records. The records that show it may expire.
     pub diverged: BTreeSet<u32>,
+    /// The partitions that may have begun after offset 0 when the log was created. In any other one, a later start is a gap.
+    pub trimmed: BTreeSet<u32>,
 }
 
 /// Who may write to a mirrored log.
@@ -125,6 +127,8 @@ pub enum MirroredLogChange {
     Diverged(LogNumber, Vec<u32>),
     /// Clears [`MirroredLog::diverged`].
     ForgetDivergence,
+    /// Replaces [`MirroredLog::trimmed`].
+    Trimmed(BTreeSet<u32>),
     /// Raises [`MirroredLog::complete_ms`].
     CompleteAt(i64),
     /// Changes the stage of a read-only log, unless somebody else has changed it since.
@@ -150,8 +154,16 @@ impl MirrorCommand {
 impl MirroredLog {
     /// An entry that knows nothing about its topic.
     pub fn new(mirror: &str, stage: MirrorStage) -> MirroredLog {
-        let (topic_id, settings, complete_ms, diverged) = Default::default();
-        MirroredLog { mirror: mirror.to_owned(), stage, topic_id, settings, complete_ms, diverged }
+        let (topic_id, settings, complete_ms, diverged, trimmed) = Default::default();
+        MirroredLog {
+            mirror: mirror.to_owned(),
+            stage,
+            topic_id,
+            settings,
+            complete_ms,
+            diverged,
+            trimmed,
+        }
     }
 
     fn apply(&mut self, change: &MirroredLogChange) {
@@ -162,6 +174,7 @@ impl MirroredLog {
             }
             MirroredLogChange::Diverged(_, partitions) => self.diverged.extend(partitions),
             MirroredLogChange::ForgetDivergence => self.diverged.clear(),
+            MirroredLogChange::Trimmed(partitions) => self.trimmed.clone_from(partitions),
             MirroredLogChange::CompleteAt(time_ms) => {
                 self.complete_ms = self.complete_ms.max(*time_ms)
             }

@@ -2,7 +2,17 @@
 
 from scenario.runner import main
 
-from . import access, backups, failover, logins, markup, mirrors, monitoring, pages, tour
+from . import (
+    access,
+    backups,
+    failover,
+    logins,
+    markup,
+    mirrors,
+    monitoring,
+    pages,
+    tour,
+)
 
 SCENARIOS = {
     "tour": tour.each_view_does_its_job,

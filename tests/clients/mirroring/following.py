@@ -1,5 +1,7 @@
 """A mirror follows the changes of its source, and refuses those of clients."""
 
+import json
+
 from confluent_kafka import KafkaError, KafkaException, Producer
 from nodes import TIMEOUT_S
 from scenario.checks import equal, eventually
@@ -76,3 +78,24 @@ def topics_and_settings_are_followed(site: Site) -> None:
     new.mirror("promote", "--accept-data-loss")
     equal(new.get("/v1/mirrors")["mirrors"], [])
     send(new.bootstrap(), "orders", [30])
+
+
+def a_deleted_topic_delays_no_other_one(site: Site) -> None:
+    old = Cluster(site, None)
+    for name in ["gone", "orders"]:
+        Log(old, name).create({})
+        send(old.bootstrap(), name, range(3))
+    new = Mirror(site, old.bootstrap())
+    new.mirror("create")
+    new.mirror("status", "--wait")
+    Log(old, "gone").delete()
+    eventually(
+        lambda: new.wait_for("gone/0", state="waiting")["error"],
+        lambda error: "promote old --accept-data-loss --log gone" in error,
+        "the remedy",
+    )
+    refusal = new.refused("promote")
+    assert "--log promotes the other logs" in refusal and "data-loss" not in refusal, refusal
+    verified = new.run_once("mirror", "verify", "old", "-ojson")
+    logs = {it["name"]: it for it in json.loads(verified.stdout)["logs"]}
+    equal([verified.returncode, logs["orders"]["equal"], "error" in logs["gone"]], [4, 3, True])

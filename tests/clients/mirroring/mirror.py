@@ -55,12 +55,14 @@ class Mirror(Cluster):
         assert stopped["error_code"] == code and cause in stopped["error"], stopped
         assert stopped["lag"] is None, stopped
 
-    def wait_for_group(self, name: str, state: str) -> None:
-        eventually(
-            lambda: {it["name"]: it["state"] for it in self.status()["groups"]},
-            lambda states: states.get(name) == state,
+    def wait_for_group(self, name: str, state: str) -> str:
+        """Returns the reason for the state."""
+        groups = eventually(
+            lambda: {it["name"]: it for it in self.status()["groups"]},
+            lambda found: found.get(name, {}).get("state") == state,
             f"{name} is {state}",
         )
+        return str(groups[name]["reason"])
 
     def assert_equals(self, source: Cluster, log: str) -> int:
         """Waits for the end of each partition, and returns the number of their records."""

@@ -1,5 +1,6 @@
 """An application moves to the new cluster."""
 
+import json
 import threading
 
 from confluent_kafka import Producer
@@ -41,7 +42,7 @@ def a_group_neither_skips_nor_repeats(site: Site) -> None:
         kafka.commit(old, "orders", "assigned", offset)
         limited = min(offset, len(kafka.kcat(old, "orders")))
         eventually(lambda: committed(new, "assigned"), lambda it: it == [str(limited)], "a copy")
-    new.wait_for_group("assigned", "copying")
+    assert "reset the offset there" in new.wait_for_group("assigned", "copying")
     kafka.commit(new, "orders", "assigned", 7)
     kafka.commit(old, "orders", "assigned", 3)
     equal(new.mirror("promote"), "promoted orders\n")
@@ -119,8 +120,11 @@ def offsets_of_other_records_are_not_copied(site: Site) -> None:
     for name in [*names, "other"]:
         Log(old, name).create({})
         send(old.bootstrap(), name, range(10))
+    kafka.commit(old, "other", "elsewhere", 1)
+    kafka.commit(old, "kept", "early", 1)
     new = Mirror(site, old.bootstrap())
-    new.mirror("create", f"--logs={','.join(names)}")
+    plan = new.mirror("create", f"--logs={','.join(names)}")
+    assert "early" in plan and "elsewhere" not in plan, plan
     new.mirror("status", "--wait")
     new.mirror("promote", "--log=reused")
     for cluster, name in [(new, "reused"), (old, "diverged")]:
@@ -134,3 +138,25 @@ def offsets_of_other_records_are_not_copied(site: Site) -> None:
     kafka.commit(old, "kept", "both", 1)
     kafka.commit(old, "other", "both", 1)
     new.wait_for_group("both", "blocked")
+
+
+def a_group_that_would_skip_records_is_blocked(site: Site) -> None:
+    old = Cluster(site, None)
+    for name in ["expired", "kept"]:
+        Log(old, name).create({})
+        send(old.bootstrap(), name, range(10))
+    kafka.commit(old, "expired", "slow", 4)
+    kafka.commit(old, "kept", "reset", 4)
+    new = Mirror(site, old.bootstrap())
+    new.mirror("create")
+    new.wait_for_group("slow", "ready")
+    new.run("log", "alter", "expired", "--set=retention.ms=1")
+    assert "the offsets 4 to 9 of expired/0" in new.wait_for_group("slow", "blocked")
+    kafka.commit(old, "expired", "slow", 10)
+    new.wait_for_group("slow", "ready")
+    kafka.commit(new, "expired", "reset", 10)
+    assert "only here" in new.wait_for_group("reset", "blocked")
+    new.mirror("pause")
+    send(old.bootstrap(), "kept", range(3))
+    logs = json.loads(new.mirror("verify", "-ojson"))["logs"]
+    equal([(it["equal"], it["removed"], it["not_copied"]) for it in logs], [(0, 10, 0), (10, 0, 3)])

@@ -58,7 +58,8 @@ def a_source_can_have_logins(site: Site) -> None:
     old.start()
     old.run("log", "create", "orders", "--partitions=1")
     old.run("produce", "orders", stdin="one\n")
-    old.add_user("copier", "--operation read,describe,describe-configs --log *")
+    old.add_user("copier", "--operation describe,describe-configs --log orders")
+    old.run("group", "reset", "shop", "--log=orders", "--to-earliest")
     old.run("grant", "copier", "--operation=describe", "--cluster")
     new = Mirror(site, old.bootstrap)
 
@@ -72,14 +73,22 @@ def a_source_can_have_logins(site: Site) -> None:
     assert "ssl.ca.location" in new.refused("create")
     use("SCRAM-SHA-512", "a wrong password")
     assert "the login has failed" in new.refused("create")
+    use("PLAIN")
+    assert "the login needs Read" in new.refused("create", "--check")
+    old.run("grant", "copier", "--operation=read", "--log=orders*")
+    assert 'group "shop" are unknown' in new.mirror("create", "--check")
+    old.run("grant", "copier", "--operation=describe", "--group=*")
     for mechanism in ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]:
         use(mechanism)
-        assert "pyralog grant copier --operation read --log '*'" in new.mirror("create", "--check")
+        assert "grant copier --operation read --log 'orders*'" in new.mirror("create", "--check")
     without_login = dict.fromkeys(["sasl.mechanism", "sasl.username", "sasl.password"], "")
     files = {"ssl.certificate.location": own, "ssl.key.location": key}
     use(**{"security.protocol": "ssl", **without_login, **files})
     new.mirror("create")
     new.wait_for_end("orders/0", 1)
+    assert "may not describe" in new.wait_for_group("shop", "ready")
+    old.run("grant", "copier", "--operation=describe", "--log=*")
+    equal(new.wait_for_group("shop", "ready"), "its consumers can start here")
 
     changes = [("POST", f"/old/{verb}") for verb in ["pause", "resume", "promote", "verify"]]
     for method, path in [("POST", ""), ("DELETE", "/old"), *changes]:

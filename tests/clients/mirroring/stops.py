@@ -130,3 +130,6 @@ def an_empty_partition_notices_a_gap(site: Site) -> None:
     with broker.lock:
         partition.start = 50
     new.wait_for_stop("orders/0", "mirror-gap", "0 to 49")
+    new.kill("pyramid-1")
+    new.start("pyramid-1")
+    new.wait_for_stop("orders/0", "mirror-gap", "0 to 49")

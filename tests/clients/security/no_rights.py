@@ -54,7 +54,7 @@ DENIED = {29, 30, 31, TRANSACTIONAL_ID_DENIED}
 UNKNOWN_TOPIC_ID = 100
 KAFKA_WITHOUT_RIGHTS = {"ApiVersions", "DescribeCluster", "ListGroups", "ListTransactions"}
 TABLES_WITHOUT_RIGHTS = {"tables", "columns"}
-TABLES_OF_THE_CLUSTER = {"nodes", "disks", "actors", "config"}
+TABLES_OF_THE_CLUSTER = {"nodes", "disks", "mirrors", "actors", "config"}
 
 
 def nothing_changes_or_leaks(site: Site) -> None:

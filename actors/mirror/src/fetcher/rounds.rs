@@ -5,7 +5,7 @@ use crate::committed::{CommittedBatches, StoredBatch};
 use crate::partition::Question;
 use crate::source::{
     AskEpochEnds, AskOffsets, AskRecords, AskSettings, BrokerConnection, FetchedPartition,
-    OffsetKind, SourcePartition,
+    OffsetKind, SourcePartition, source_unavailable,
 };
 use crate::topic_settings::{TOPICS_PER_REQUEST, tombstone_ms};
 use pyralog_directory::MirrorStage;
@@ -139,7 +139,7 @@ impl Fetcher {
         // The response and the changed batches are in memory together.
         let memory = Arc::new(self.mirror.node.reserve(2 * announced.bytes).await);
         let mut fetched = connection.receive(&request, announced).await?;
-        let mut received = Vec::new();
+        let (mut received, mut throttled) = (Vec::new(), Vec::new());
         for (id, (partition, from)) in ids.into_iter().zip(asked) {
             match fetched.partitions.remove(&partition.id()) {
                 Some(Ok(fetched)) => received.push(Received { id, from, fetched }),
@@ -151,7 +151,7 @@ impl Fetcher {
                 }
                 Some(Err(error)) => self.fail(id, error),
                 // A quota can leave partitions out.
-                None => {}
+                None => throttled.push(id),
             }
         }
         let bytes = received.iter().map(|it| it.fetched.batches.len()).sum();
@@ -159,6 +159,16 @@ impl Fetcher {
         self.next_round_at = earliest
             .max(self.mirror.pay(bytes))
             .max(Instant::now() + fetched.throttle.min(THROTTLE_MAX));
+        for id in throttled.into_iter().filter(|_| !fetched.throttle.is_zero()) {
+            // The lag of a partition that is behind stays a lower bound.
+            match self.copies.get(&id).is_some_and(|copy| copy.machine.is_behind()) {
+                true => _ = self.step(id, |_| Ok(())),
+                false => self.mirror.set_obstacle(
+                    id,
+                    source_unavailable("a quota at the source delays the mirror"),
+                ),
+            }
+        }
         self.store(received, bytes, asked_ms, &memory).await
     }
 

@@ -93,7 +93,7 @@ fn machine_for(stored: &[StoredBatch]) -> PartitionMirror {
         known_offsets: end - last.as_ref().map_or(0, |(offset, _)| offset.0),
         last,
     };
-    PartitionMirror::new(tail, CompactionRules::default(), CopyProgress::default())
+    PartitionMirror::new(tail, RemovalRules::default(), CopyProgress::default())
 }
 
 fn texts(stored: &[StoredBatch]) -> Vec<(u64, String)> {
@@ -146,7 +146,11 @@ fn a_log_equals_its_source_or_stops_after_a_loss() {
 
 #[test]
 fn only_a_removal_after_a_long_lag_can_hide_a_tombstone() {
-    let rules = CompactionRules { source_tombstone_ms: Some(1_000), is_log_compacted: true };
+    let rules = RemovalRules {
+        source_tombstone_ms: Some(1_000),
+        is_log_compacted: true,
+        begins_at_zero: false,
+    };
     for (next, now_ms, accepts_loss, stops) in [
         (9, 1_001, false, true),
         (9, 1_000, false, false),

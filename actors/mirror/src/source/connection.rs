@@ -35,6 +35,8 @@ pub(crate) struct BrokerConnection {
     correlation: i32,
     /// A response is not read to its end. After a failure, the connection must be dropped.
     is_busy: bool,
+    /// The broker closes the connection soon after this time, because its login ends.
+    renew_at: Option<tokio::time::Instant>,
 }
 
 /// A response of which only the length is read.
@@ -65,12 +67,26 @@ impl BrokerConnection {
             versions: BTreeMap::from([(ApiKey::ApiVersions as i16, 0..=0)]),
             correlation: 0,
             is_busy: false,
+            renew_at: None,
         };
         connection.versions = connection.call(&AskVersions).await??;
         if let Some(login) = &file.login {
             login.perform(&mut connection, entropy).await?;
         }
         Ok(connection)
+    }
+
+    /// Sends a message of the login, and returns the broker's next one.
+    pub(super) async fn login_step(&mut self, message: &str) -> Result<String, ApiError> {
+        let began = tokio::time::Instant::now();
+        let (next, lifetime) = self.call(&super::AskLoginStep(message)).await??;
+        self.renew_at = lifetime.and_then(|lifetime| began.checked_add(lifetime / 4 * 3));
+        Ok(next)
+    }
+
+    /// True if the next request needs a new connection.
+    pub(crate) fn is_login_ending(&self) -> bool {
+        self.renew_at.is_some_and(|at| tokio::time::Instant::now() >= at)
     }
 
     pub(super) fn address(&self) -> &str {

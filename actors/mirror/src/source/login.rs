@@ -1,6 +1,6 @@
 //! The login at a broker: PLAIN (RFC 4616) and SCRAM (RFC 5802).
 
-use super::requests::{AskHandshake, AskLoginStep};
+use super::requests::AskHandshake;
 use super::{BrokerConnection, source_invalid};
 use aws_lc_rs::{digest, hmac, pbkdf2};
 use base64::Engine;
@@ -54,15 +54,15 @@ impl SourceLogin {
         connection.call(&AskHandshake(self.mechanism.name())).await??;
         if matches!(self.mechanism, LoginMechanism::Plain) {
             let message = format!("\0{}\0{}", self.user, self.password);
-            return connection.call(&AskLoginStep(&message)).await?.map(drop);
+            return connection.login_step(&message).await.map(drop);
         }
         let nonce = format!("{:016x}{:016x}", entropy.next_u64(), entropy.next_u64());
         let server_first =
-            connection.call(&AskLoginStep(&format!("n,,{}", self.client_first(&nonce)))).await??;
+            connection.login_step(&format!("n,,{}", self.client_first(&nonce))).await?;
         let proof = self.prove(&nonce, &server_first);
         let proof = proof
             .ok_or_else(|| source_invalid("the source has sent an invalid SCRAM challenge"))?;
-        match connection.call(&AskLoginStep(&proof.client_final)).await?? == proof.server_final {
+        match connection.login_step(&proof.client_final).await? == proof.server_final {
             true => Ok(()),
             false => Err(source_invalid("the source has not proved that it knows the password")),
         }

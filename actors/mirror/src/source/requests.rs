@@ -189,7 +189,16 @@ fn check(code: i16) -> Result<(), ApiError> {
 fn check_with(code: i16, detail: &str) -> Result<(), ApiError> {
     let Some(error) = ResponseError::try_from_code(code) else { return Ok(()) };
     let detail = if detail.is_empty() { String::new() } else { format!(": {detail:.300}") };
-    let message = format!("the source answers {error:?}{detail}");
+    let lacks_right = matches!(
+        error,
+        ResponseError::TopicAuthorizationFailed | ResponseError::GroupAuthorizationFailed
+    );
+    let remedy = if lacks_right {
+        "; the login needs Read and DescribeConfigs on the topics, and Describe on the groups"
+    } else {
+        ""
+    };
+    let message = format!("the source answers {error:?}{detail}{remedy}");
     Err(match code {
         OFFSET_OUT_OF_RANGE => ApiError::new(ErrorCode::OffsetOutOfRange, message),
         _ if error.is_retriable() => source_unavailable(message),

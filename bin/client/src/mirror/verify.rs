@@ -3,6 +3,7 @@
 use super::{MirrorTarget, path_of, summary_of};
 use crate::client::{ApiClient, block_on};
 use pyralog_api::{VerifyMirrorRequest, VerifyMirrorResponse};
+use pyralog_model::ErrorCode;
 use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_text::output::{format_count, print_note, table};
 use serde::Serialize;
@@ -19,14 +20,20 @@ struct VerifiedLog {
     name: String,
     equal: u64,
     compacted: u64,
+    removed: u64,
+    not_copied: u64,
     /// The first one of each partition.
     differences: Vec<String>,
+    /// Why its other partitions were not compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
 }
 
 struct Verification {
     client: ApiClient,
     path: String,
     shown_at: Instant,
+    attempts: u32,
 }
 
 pub(super) fn run(target: &MirrorTarget, names: &[String]) -> Result<(), Failure> {
@@ -47,12 +54,26 @@ pub(super) fn run(target: &MirrorTarget, names: &[String]) -> Result<(), Failure
                 .help("name a promoted one with --log"));
         }
         let path = format!("{}/verify", path_of(&target.name));
-        let (mut verification, mut verified) =
-            (Verification { client, path, shown_at: Instant::now() }, Vec::new());
+        let (mut verification, mut verified) = (
+            Verification { client, path, shown_at: Instant::now(), attempts: ATTEMPTS_MAX },
+            Vec::new(),
+        );
         for log in logs {
             let mut result = VerifiedLog { name: log.name, ..VerifiedLog::default() };
             for partition in 0..log.partitions {
-                verification.compare(&mut result, partition).await?;
+                match verification.compare(&mut result, partition).await {
+                    Err(failure) if failure.code == Some(ErrorCode::SourceUnavailable) => {
+                        result.error = Some(format!(
+                            "{}/{partition} is not compared: {}",
+                            result.name,
+                            failure.message()
+                        ));
+                        // A source that is away must not cost each log all attempts.
+                        verification.attempts = 2;
+                        break;
+                    }
+                    compared => compared?,
+                }
             }
             verified.push(result);
         }
@@ -60,23 +81,46 @@ pub(super) fn run(target: &MirrorTarget, names: &[String]) -> Result<(), Failure
     })?;
     let differences: Vec<&str> =
         logs.iter().flat_map(|log| &log.differences).map(String::as_str).collect();
+    let errors: Vec<&str> = logs.iter().filter_map(|log| log.error.as_deref()).collect();
     target.api.print(&serde_json::json!({ "logs": logs }), || {
         let row = |log: &VerifiedLog| {
             vec![
                 log.name.clone(),
                 log.equal.to_string(),
                 log.compacted.to_string(),
+                log.removed.to_string(),
+                log.not_copied.to_string(),
                 log.differences.len().to_string(),
             ]
         };
-        let header = ["log", "equal records", "compacted on one side", "different partitions"];
-        [table(&header, &[1, 2, 3], logs.iter().map(row)), differences.join("\n")]
-            .join("\n\n")
-            .trim_end()
-            .to_owned()
+        let header = [
+            "log",
+            "equal records",
+            "compacted on one side",
+            "offsets removed here",
+            "offsets not copied yet",
+            "different partitions",
+        ];
+        [
+            table(&header, &[1, 2, 3, 4, 5], logs.iter().map(row)),
+            [&differences[..], &errors].concat().join("\n"),
+        ]
+        .join("\n\n")
+        .trim_end()
+        .to_owned()
     })?;
+    for log in logs.iter().filter(|log| log.removed > 0) {
+        print_note(&format!(
+            "warning: the source has records of {} that retention has removed here; to keep them, give the log a longer one",
+            log.name
+        ));
+    }
     match differences.len() {
-        0 => Ok(()),
+        0 if errors.is_empty() => Ok(()),
+        0 => Err(Failure::new(
+            FailureStatus::Retryable,
+            format!("{} could not be compared", format_count(errors.len() as u64, "log")),
+        )),
         count => Err(Failure::failed(format!(
             "the records differ in {}",
             format_count(count as u64, "partition")
@@ -89,9 +133,17 @@ impl Verification {
         let mut request =
             VerifyMirrorRequest { log: log.name.clone(), partition, from: 0, until: None };
         loop {
-            let VerifyMirrorResponse { next, until, equal, compacted, difference } =
-                self.step(&request).await?;
+            let VerifyMirrorResponse {
+                next,
+                until,
+                equal,
+                compacted,
+                removed,
+                not_copied,
+                difference,
+            } = self.step(&request).await?;
             (log.equal, log.compacted) = (log.equal + equal, log.compacted + compacted);
+            (log.removed, log.not_copied) = (log.removed + removed, log.not_copied + not_copied);
             if self.shown_at.elapsed() >= PROGRESS_INTERVAL {
                 self.shown_at = Instant::now();
                 print_note(&format!(
@@ -109,12 +161,12 @@ impl Verification {
     }
 
     async fn step(&self, request: &VerifyMirrorRequest) -> Result<VerifyMirrorResponse, Failure> {
-        for _ in 1..ATTEMPTS_MAX {
+        for _ in 1..self.attempts {
             match self.client.post(&self.path, request).await {
                 // Retention can remove records between the two reads of a step.
                 Err(failure)
                     if failure.status == FailureStatus::Retryable
-                        || failure.code == Some(pyralog_model::ErrorCode::OffsetOutOfRange) =>
+                        || failure.code == Some(ErrorCode::OffsetOutOfRange) =>
                 {
                     sleep(RETRY_PAUSE).await;
                 }

@@ -6,6 +6,7 @@ use kafka_protocol::messages::{ApiVersionsRequest, SaslAuthenticateRequest, Sasl
 use pyralog_model::ApiError;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 pub(crate) struct AskVersions;
 
@@ -58,12 +59,12 @@ impl SourceRequest for AskHandshake {
     }
 }
 
-/// A message of the login. The answer is the broker's next one.
+/// A message of the login. The answer is the broker's next one, and for how long the login holds.
 pub(crate) struct AskLoginStep<'a>(pub(crate) &'a str);
 
 impl SourceRequest for AskLoginStep<'_> {
     type Message = SaslAuthenticateRequest;
-    type Answer = Result<String, ApiError>;
+    type Answer = Result<(String, Option<Duration>), ApiError>;
 
     fn versions(&self) -> RangeInclusive<i16> {
         0..=1
@@ -77,8 +78,9 @@ impl SourceRequest for AskLoginStep<'_> {
         let checked = check_with(body.reader.i16()?, &body.text()?);
         let next =
             String::from_utf8_lossy(body.reader.nullable_bytes()?.unwrap_or_default()).into_owned();
+        let lifetime_ms = if body.version >= 1 { body.reader.i64()? } else { 0 };
         Ok(checked
-            .map(|()| next)
+            .map(|()| (next, (lifetime_ms > 0).then(|| Duration::from_millis(lifetime_ms as u64))))
             .map_err(|error| source_invalid(format!("the login has failed: {error}"))))
     }
 }
