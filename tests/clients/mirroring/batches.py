@@ -70,7 +70,7 @@ def only_committed_records_arrive(site: Site) -> None:
         partition.batches.append(Batch(range(46, 47)))
     new.wait_for_end("orders/0", 47)
     equal_lines(kafka.kcat(new, "orders"), [*expected, *lines([46])])
-    equal(new.mirror("verify", "--log=orders").split()[-4:], ["orders", "10", "0", "0"])
+    equal(new.mirror("verify", "--log=orders").split()[-6:], ["orders", "10", *"0000"])
     equal(broker.unknown_requests, [])
 
 
@@ -99,7 +99,7 @@ def all_codecs_arrive_from_the_mock(site: Site) -> None:
         return sorted(subprocess.check_output(command, text=True, timeout=TIMEOUT_S).splitlines())
 
     equal_lines(read(new.bootstrap()), read(mock))
-    equal(new.mirror("verify").split()[-3:], ["1000", "0", "0"])
+    equal(new.mirror("verify").split()[-5:], ["1000", *"0000"])
 
 
 def a_gap_takes_no_column_files(site: Site) -> None:

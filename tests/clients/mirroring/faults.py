@@ -46,7 +46,7 @@ def kills_change_no_record(records: int, kills: int, site: Site) -> None:
             done[0] = kills
         sent.result()
     equal(new.assert_equals(old, "orders"), records)
-    equal(new.mirror("verify").split()[-3:], [str(records), "0", "0"])
+    equal(new.mirror("verify").split()[-5:], [str(records), *"0000"])
 
 
 def a_standby_is_tiered_restored_and_promoted(site: Site) -> None:
@@ -73,7 +73,7 @@ def a_standby_is_tiered_restored_and_promoted(site: Site) -> None:
     new.mirror("resume")
     equal(new.assert_equals(old, "orders"), 3_100)
     new.wait_for_group("shop", "ready")
-    equal(new.mirror("verify").split()[-3:], ["3100", "0", "0"])
+    equal(new.mirror("verify").split()[-5:], ["3100", *"0000"])
     expected = kafka.kcat(old, "orders")
     old.destroy()
     new.mirror("promote", "--accept-data-loss")
