@@ -179,12 +179,9 @@ impl PartitionMirror {
                 "it was truncated to offset {}, and this log ends at {end}",
                 found.end
             ))),
-            // A source forgets the epochs of the records that it has removed.
-            Some(found)
-                if found.epoch < epoch
-                    && self.progress.source_start < Some(end)
-                    && self.rules.source_tombstone_ms.is_none() =>
-            {
+            // A source forgets the epochs before its start. A replica that was rebuilt after compaction can lack later
+            // ones too, but that looks exactly like a loss.
+            Some(found) if found.epoch < epoch && self.progress.source_start < Some(end) => {
                 Err(diverged(format!(
                     "it has lost its leader epoch {epoch}, which ends this log at offset {end}"
                 )))

@@ -101,7 +101,7 @@ impl Mirror {
         let ends = self.source_ends(&metadata, logs, OffsetKind::End).await.map_err(|error| {
             ApiError::new(
                 error.code,
-                format!("{error}. Nothing was promoted; --log promotes the other logs"),
+                format!("{error}. Nothing was promoted; --log promotes the other logs, and `pyralog mirror status {}` has the remedy for this one", self.name),
             )
         })?;
         sleep(QUIET_TIME).await;

@@ -18,9 +18,11 @@ from .scripted_broker import Batch, Partition, ScriptedBroker
 
 
 def kills_change_no_record(records: int, kills: int, site: Site) -> None:
-    old, chance = Cluster(site, None, pyramids=3), random.Random(site.seed)
+    # A node that fails again and again is left out for up to 64 of these timeouts, and each start waits for that.
+    timeout, chance = "300", random.Random(site.seed)
+    old = Cluster(site, None, pyramids=3, raft_election_timeout_ms=timeout)
     Log(old, "orders").create({}, partitions=3)
-    new = Mirror(site, old.bootstrap(), pyramids=3)
+    new = Mirror(site, old.bootstrap(), pyramids=3, raft_election_timeout_ms=timeout)
     new.mirror("create")
     done = [0]
 

@@ -13,12 +13,17 @@ from tiering.servers.store import Store
 
 class Mirror(Cluster):
     def __init__(
-        self, site: Site, source: str, store: Store | None = None, pyramids: int = 1
+        self,
+        site: Site,
+        source: str,
+        store: Store | None = None,
+        pyramids: int = 1,
+        **settings: str,
     ) -> None:
         """`source` has the addresses of the source, and may go on with further lines of its file."""
         self.sources = Path(tempfile.mkdtemp(prefix="sources-", dir=site.folder))
         self.set_source(source)
-        super().__init__(site, store, pyramids, mirror_sources_dir=str(self.sources))
+        super().__init__(site, store, pyramids, mirror_sources_dir=str(self.sources), **settings)
 
     def set_source(self, source: str) -> None:
         (self.sources / "old.properties").write_text(f"bootstrap.servers={source}\n")

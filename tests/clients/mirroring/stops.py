@@ -82,11 +82,19 @@ def a_bad_batch_stops_its_partition(site: Site) -> None:
         new.wait_for_stop(f"{name}/0", code, "batch at offset 5")
         new.wait_for(f"{name}/0", end_offset=5)
     with broker.lock:
+        topics["ancient"][0].start = 8
+    new.mirror("resume", "--accept-data-loss")
+    new.wait_for_end("ancient/0", 8)
+    for name in ["flipped", "repeated", "large"]:
+        new.wait_for_stop(f"{name}/0", cases[name][1], "batch at offset 5")
+    with broker.lock:
         for [partition] in topics.values():
             partition.batches[1] = Batch(range(5, 8))
+        topics["flipped"][0].start = 8
     new.mirror("resume")
-    for name in cases:
+    for name in ["repeated", "large"]:
         new.wait_for_end(f"{name}/0", 8)
+    new.wait_for_stop("flipped/0", "mirror-gap", "5 to 7")
 
 
 def removed_records_stop_their_partition(site: Site) -> None:

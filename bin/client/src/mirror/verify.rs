@@ -111,7 +111,7 @@ pub(super) fn run(target: &MirrorTarget, names: &[String]) -> Result<(), Failure
     })?;
     for log in logs.iter().filter(|log| log.removed > 0) {
         print_note(&format!(
-            "warning: the source has records of {} that retention has removed here; to keep them, give the log a longer one",
+            "warning: the source has records of {} that retention has removed here; to get them, delete the mirror and the log, and create the mirror with --set retention.ms=-1 --set retention.bytes=-1",
             log.name
         ));
     }
