@@ -41,7 +41,8 @@ scenarios! { analytics
 
 scenarios! { console
     "needs namespaces": pages, monitoring;
-    "needs namespaces and Chromium": tour, failover, markup, logins, backups, mirrors, access;
+    "needs namespaces and Chromium": tour, failover, markup, logins, backups, mirrors,
+        schemas, access;
 }
 
 scenarios! { consumer_protocol
@@ -79,6 +80,13 @@ scenarios! { mirroring
         secure_source, dev_mirror, restored, kills, empty_partition, column_files, other_records,
         restored_promotion;
     "soak: needs namespaces": many_kills;
+}
+
+scenarios! { schemas
+    "needs namespaces": api, limits, commands, serializers, required, adoption, mirrored, restored,
+        stale_node, kills, avro_pairs, protobuf_values;
+    "needs namespaces and Node": javascript, secure;
+    "soak: needs namespaces": many_kills, many_avro_pairs;
 }
 
 scenarios! { security

@@ -336,6 +336,13 @@ impl Caller {
         }
     }
 
+    /// Writes a refusal that no single rule has decided to the audit log.
+    pub fn record_denial(&self, operation: &str, resource: &str) {
+        if let CallerKind::Principal(principal) = &self.0 {
+            principal.audit(operation, resource, AuditOutcome::Denied);
+        }
+    }
+
     /// Counts bytes against the user's quota on this node. Returns how long the user must wait now.
     pub fn charge(&self, kind: QuotaKind, bytes: usize) -> Duration {
         self.quota(kind).map_or(Duration::ZERO, |(Access(access), user, rate)| {

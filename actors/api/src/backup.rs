@@ -210,6 +210,9 @@ pub struct RestoreLogRequest {
     /// Takes no restore point, although the log can then end within a transaction.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub newest: bool,
+    /// Go on although the ids of schemas mean other schemas in this cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_other_schemas: bool,
 }
 
 /// `POST /v1/backup/restore`: restores a whole cluster into this one.

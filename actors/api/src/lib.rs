@@ -20,6 +20,7 @@ mod program;
 mod program_status;
 mod readiness;
 mod record;
+mod registry;
 mod shards;
 mod sql;
 mod status;
@@ -90,6 +91,9 @@ pub use readiness::Readiness;
 pub use record::{
     AppendedPartition, ConsumedRecord, JsonHeader, ProduceProgress, ProduceRecord, ProduceSummary,
     RecordPage,
+};
+pub use registry::{
+    CompatibilityDocument, ReferenceDocument, RegistryErrorDocument, SchemaDocument,
 };
 pub use shards::{
     ActorShards, LostShard, RecoverShardsRequest, RecoverShardsResponse, SplitShardsRequest,

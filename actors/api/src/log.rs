@@ -56,7 +56,7 @@ pub struct CreateLogRequest {
     /// The columns that SQL reads from the values, such as `carrier TEXT, dep_delay BIGINT`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schema: Option<String>,
-    /// Takes the columns from the newest Avro schema of this subject in the log `_schemas`.
+    /// Takes the columns from the newest schema of this subject in the registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schema_from: Option<String>,
     /// Validates the request, but changes nothing.

@@ -28,6 +28,9 @@ pub struct CreateMirrorRequest {
     /// Change nothing.
     #[serde(default)]
     pub check: bool,
+    /// Go on although the ids of schemas mean other schemas in this cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_other_schemas: bool,
 }
 
 fn everything() -> Vec<String> {
@@ -46,6 +49,7 @@ impl CreateMirrorRequest {
             replication_factor: None,
             settings: BTreeMap::new(),
             check: false,
+            accept_other_schemas: false,
         }
     }
 }

@@ -43,6 +43,12 @@ pub struct ConsumedRecord {
     /// The headers in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<JsonHeader>,
+    /// With `decode=true`: the value names a schema, and is given as JSON.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub decoded: bool,
+    /// With `decode=true`: why the value is unchanged, although it names a schema.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decode_error: Option<String>,
 }
 
 /// A header of a record.

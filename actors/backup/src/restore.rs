@@ -15,6 +15,7 @@ mod group_offsets;
 mod listing;
 mod log_choice;
 mod requests;
+mod schemas;
 mod source;
 mod take_over;
 

@@ -60,6 +60,8 @@ pub enum CallServiceId {
     Disks = 31,
     /// The mirrored partitions that a Pyramid leads, and orders for them: `pyralog_mirror`.
     Mirrors = 32,
+    /// A change for the writer of the schema registry: `pyralog_registry`.
+    RegistryWriter = 33,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

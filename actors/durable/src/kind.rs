@@ -156,6 +156,7 @@ pub(crate) fn blames_message(error: &ApiError) -> bool {
             | RequestInvalid
             | RecordTooLarge
             | KeyMissing
+            | SchemaRequired
             | LogNameInvalid
             | PartitionNotFound
             | TimestampInvalid

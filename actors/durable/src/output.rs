@@ -88,7 +88,15 @@ impl ActorOutput {
                 ),
             };
         };
-        if let Err(error) = shen.view().directory().check_not_mirrored(&log.name) {
+        let headers = self.headers.iter().map(|(key, value)| pyralog_model::RecordHeader {
+            key: key.clone(),
+            value: value.clone(),
+        });
+        let checked = shen.view().directory().check_not_mirrored(&log.name);
+        let checked = checked.and_then(|()| shen.view().check_not_registry_log(&log.name));
+        if let Err(error) =
+            checked.and_then(|()| shen.schemas().check_known(&log, self.value.as_deref(), headers))
+        {
             return refuse(error.code, error.message);
         }
         let bytes_max = batch_bytes_max(&log.settings);

@@ -130,6 +130,7 @@ pub async fn restore_log(
         until_ms: request.until_ms,
         is_deleted: request.deleted,
         is_newest: request.newest,
+        accepts_other_schemas: request.accept_other_schemas,
     };
     let BegunLogRestore { point, warning } = backups(&context)?.restore_log(restore).await?;
     let begun = describe_restore(status(WithLogs(context)).await?.0, point);

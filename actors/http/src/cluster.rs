@@ -59,7 +59,8 @@ pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
         .chain(actor_warnings)
         .chain(late_tables)
         .chain(mirror_warnings)
-        .flatten();
+        .flatten()
+        .chain(context.registry.as_ref().and_then(|it| it.warning()));
     let days_left = context
         .access
         .trust()

@@ -23,6 +23,14 @@ pub struct HttpClient {
     pub login: Arc<FirstLogin>,
 }
 
+/// The routes of one port.
+#[derive(Clone)]
+pub struct PortRouter {
+    pub router: Router,
+    /// The port has only the schema registry, without its prefix.
+    pub is_registry: bool,
+}
+
 /// The first request of a connection with a valid login.
 #[derive(Default)]
 pub struct FirstLogin {
@@ -49,7 +57,7 @@ impl FirstLogin {
 /// Accepts connections until `stop` turns true, then waits for open requests to end.
 pub async fn accept(
     listener: Listener,
-    router: Router,
+    router: PortRouter,
     access: Access,
     limits: HttpLimits,
     mut stop: watch::Receiver<bool>,
@@ -81,7 +89,7 @@ pub async fn accept(
 
 async fn serve(
     incoming: IncomingConnection,
-    router: Router,
+    PortRouter { router, is_registry }: PortRouter,
     access: &Access,
     login: &Arc<FirstLogin>,
     limits: &HttpLimits,
@@ -99,6 +107,9 @@ async fn serve(
     let routes = TowerToHyperService::new(router);
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(client.clone());
+        if let Some(uri) = crate::registry::routed_uri(request.uri(), is_registry) {
+            *request.uri_mut() = uri;
+        }
         routes.call(request)
     });
     let connection = http1::Builder::new()

@@ -64,7 +64,8 @@ impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
         let challenge = (self.error.code == ErrorCode::Unauthenticated)
             .then_some([(WWW_AUTHENTICATE, "Bearer")]);
-        (self.status(), challenge, Json(self.body())).into_response()
+        (self.status(), challenge, axum::Extension(self.error.clone()), Json(self.body()))
+            .into_response()
     }
 }
 
@@ -94,6 +95,8 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         | ErrorCode::TierUnsupported
         | ErrorCode::TierDiverged
         | ErrorCode::LogMirrored
+        | ErrorCode::LogOfRegistry
+        | ErrorCode::SchemasDiffer
         | ErrorCode::MirrorExists
         | ErrorCode::MirrorDiverged
         | ErrorCode::MirrorGap
@@ -136,6 +139,7 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         | ErrorCode::RecordCorrupt
         | ErrorCode::FormatUnsupported
         | ErrorCode::KeyMissing
+        | ErrorCode::SchemaRequired
         | ErrorCode::TimestampInvalid
         | ErrorCode::ProducerUnknown
         | ErrorCode::CounterNameInvalid

@@ -15,6 +15,7 @@ mod context;
 mod error;
 mod limits;
 mod permission;
+mod registry;
 mod request;
 mod routes;
 mod server;

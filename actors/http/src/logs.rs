@@ -14,10 +14,10 @@ use pyralog_api::{
     NewLog, PartitionDescription, SchemaDescription, ValidatedLog,
 };
 use pyralog_directory::LogEntry;
+use pyralog_model::SCHEMAS_LOG;
 use pyralog_model::{
     ApiError, ErrorCode, LogName, Operation, PartitionId, ResourceType, Schema, SchemaError,
 };
-use pyralog_query::SchemaRegistry;
 use pyralog_shen::{CreateLog, LogChanges, LogMetadata, PartitionReplicas, PartitionView, Shen};
 use std::sync::Arc;
 
@@ -36,8 +36,11 @@ pub async fn list(WithLogs(context): WithLogs) -> VisibleList<LogList> {
 impl NeedsRights for CreateLogRequest {
     fn check(&self, caller: &Caller, _: &str) -> Result<(), ApiError> {
         caller.check_log_creation(&self.name)?;
-        match self.schema_from {
-            Some(_) => caller.check(Operation::Read, ResourceType::Log, SchemaRegistry::LOG),
+        match &self.schema_from {
+            Some(_) if caller.may(Operation::Read, ResourceType::Log, SCHEMAS_LOG) => {
+                caller.check(Operation::Read, ResourceType::Log, SCHEMAS_LOG)
+            }
+            Some(subject) => caller.check(Operation::Read, ResourceType::Subject, subject),
             None => Ok(()),
         }
     }
@@ -191,9 +194,12 @@ async fn schema_of_new_log(
     if request.schema.is_some() {
         return Err(HttpError::invalid("give either schema or schema_from"));
     }
-    let queries =
-        context.queries.as_ref().ok_or_else(|| ApiError::unavailable("the query engine"))?;
-    let (schema, omitted) = queries.schema_of_subject(&context.shen, subject).await?;
+    context.shen.schemas().catch_up().await?;
+    let (registry, subject) = (context.shen.schemas().known(), subject.clone());
+    let message = request.settings.get("pyralog.schema.message").cloned();
+    let columns =
+        tokio::task::spawn_blocking(move || registry.columns_of(&subject, message.as_deref()));
+    let (schema, omitted) = columns.await.map_err(|_| ApiError::unavailable("the registry"))??;
     Ok((Some(schema), omitted))
 }
 

@@ -26,6 +26,8 @@ pub enum Permission {
     List,
     /// What the body demands. The handler can read it only as a [`CheckedBody`].
     OnBody,
+    /// Any login. The handler gets only a `RegistrySession`, which checks the rights.
+    Registry,
     /// An operation on the cluster.
     OnCluster(Operation),
     /// The same, and the caller must not be anonymous.
@@ -46,7 +48,7 @@ pub async fn check_permission(
     let mut body_check = None;
     match permission {
         Permission::Public => {}
-        Permission::Login | Permission::List => caller.check_login()?,
+        Permission::Login | Permission::List | Permission::Registry => caller.check_login()?,
         Permission::OnBody => {
             caller.check_login()?;
             request.extensions_mut().insert(body_check.insert(BodyCheck::default()).clone());

@@ -3,6 +3,7 @@
 
 mod batch_collector;
 mod consume;
+mod decoder;
 mod find;
 mod idempotency;
 mod line_reader;

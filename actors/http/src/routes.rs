@@ -4,13 +4,16 @@ use crate::admission::admit;
 use crate::context::HttpContext;
 use crate::error::HttpError;
 use crate::permission::{Permission, check_permission};
+use crate::registry::{schemas, settings};
 use crate::{
     actors, backups, cluster, console, counters, groups, health, ids, leases, logs, metrics,
-    mirrors, nodes, obelisks, programs, records, revocations, rules, sql, status, triggers, users,
+    mirrors, nodes, obelisks, programs, records, registry, revocations, rules, sql, status,
+    triggers, users,
 };
 use axum::extract::DefaultBodyLimit;
 use axum::http::{Method, StatusCode, Uri};
 use axum::middleware::from_fn_with_state;
+use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, delete, get, patch, post, put};
 use axum::{Extension, Router};
 use pyralog_access::Caller;
@@ -21,7 +24,7 @@ type Route = (&'static str, MethodRouter<HttpContext>, Permission);
 #[rustfmt::skip]
 fn routes(context: &HttpContext) -> Vec<Route> {
     use Operation::{Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
-    use Permission::{List, Login, Management, OnAny, OnBody, OnCluster, OnName, Public};
+    use Permission::{List, Login, Management, OnAny, OnBody, OnCluster, OnName, Public, Registry};
     use ResourceType::{Actor, Counter, Group, Lease, Log, Program};
 
     // The coordinator of a group trusts this node, so all checks come before the forwarding.
@@ -140,11 +143,50 @@ fn routes(context: &HttpContext) -> Vec<Route> {
         ("/v1/triggers/replay", post(triggers::replay), OnBody),
         ("/v1/triggers/reset", post(triggers::reset), OnBody),
         ("/v1/debug/kill", post(actors::kill), OnCluster(Alter)),
+        ("/registry", get(registry::root), Registry),
+        ("/registry/contexts", get(registry::contexts), Registry),
+        ("/registry/schemas", get(schemas::list), Registry),
+        ("/registry/schemas/types", get(schemas::types), Registry),
+        ("/registry/schemas/ids/{id}", get(schemas::by_id), Registry),
+        ("/registry/schemas/ids/{id}/schema", get(schemas::text_by_id), Registry),
+        ("/registry/schemas/ids/{id}/subjects", get(schemas::subjects_of_id), Registry),
+        ("/registry/schemas/ids/{id}/versions", get(schemas::versions_of_id), Registry),
+        ("/registry/schemas/guids/{guid}", get(schemas::by_id), Registry),
+        ("/registry/subjects", get(schemas::subjects), Registry),
+        ("/registry/subjects/{subject}", post(schemas::look_up), Registry),
+        ("/registry/subjects/{subject}", delete(schemas::delete_subject), Registry),
+        ("/registry/subjects/{subject}/metadata", get(schemas::with_metadata), Registry),
+        ("/registry/subjects/{subject}/versions", get(schemas::versions), Registry),
+        ("/registry/subjects/{subject}/versions", post(schemas::register), Registry),
+        ("/registry/subjects/{subject}/versions/{version}", get(schemas::version), Registry),
+        ("/registry/subjects/{subject}/versions/{version}", delete(schemas::delete_version), Registry),
+        ("/registry/subjects/{subject}/versions/{version}/schema", get(schemas::text_of_version), Registry),
+        ("/registry/subjects/{subject}/versions/{version}/referencedby", get(schemas::referrers), Registry),
+        ("/registry/compatibility/subjects/{subject}/versions", post(schemas::check), Registry),
+        ("/registry/compatibility/subjects/{subject}/versions/{version}", post(schemas::check), Registry),
+        ("/registry/config", get(settings::level), Registry),
+        ("/registry/config", put(settings::set_level), Registry),
+        ("/registry/config", delete(settings::delete_level), Registry),
+        ("/registry/config/{subject}", get(settings::level), Registry),
+        ("/registry/config/{subject}", put(settings::set_level), Registry),
+        ("/registry/config/{subject}", delete(settings::delete_level), Registry),
+        ("/registry/mode", get(settings::mode), Registry),
+        ("/registry/mode", put(settings::set_mode), Registry),
+        ("/registry/mode", delete(settings::delete_mode), Registry),
+        ("/registry/mode/{subject}", get(settings::mode), Registry),
+        ("/registry/mode/{subject}", put(settings::set_mode), Registry),
+        ("/registry/mode/{subject}", delete(settings::delete_mode), Registry),
+        ("/registry/adopt", post(settings::adopt), Registry),
+        ("/registry/release", post(settings::release), Registry),
     ]
 }
 
 pub fn router(context: HttpContext) -> Router {
     let add = |router: Router<HttpContext>, (path, handler, permission): Route| {
+        let handler = match permission {
+            Permission::Registry => handler.layer(DefaultBodyLimit::max(registry::BODY_BYTES_MAX)),
+            _ => handler,
+        };
         router.route(path, handler.route_layer(from_fn_with_state(permission, check_permission)))
     };
     routes(&context)
@@ -154,6 +196,7 @@ pub fn router(context: HttpContext) -> Router {
         .fallback(not_found)
         .layer(DefaultBodyLimit::max(context.limits.body_bytes_max))
         .layer(from_fn_with_state(context.clone(), admit))
+        .layer(axum::middleware::from_fn(registry::translate_errors))
         .layer(from_fn_with_state(context.clone(), metrics::measure))
         .with_state(context)
 }
@@ -174,7 +217,10 @@ pub fn peer_router(mut context: HttpContext) -> Router {
         .with_state(context)
 }
 
-async fn not_found(uri: Uri) -> HttpError {
+async fn not_found(uri: Uri) -> Response {
+    if registry::has_path(uri.path()) {
+        return registry::unknown_path(uri.path());
+    }
     let message = format!(
         "there is no {} here; the paths are /v1/status, /v1/cluster, /v1/logs, /v1/logs/{{name}}, \
          /v1/logs/{{name}}/records, /v1/logs/{{name}}/keys/{{key}}, /v1/ids, \
@@ -185,10 +231,10 @@ async fn not_found(uri: Uri) -> HttpError {
          /v1/sql, /v1/actors, /v1/actors/{{name}}, /v1/programs, /v1/programs/{{name}}, \
          /v1/triggers, /v1/backup, /v1/users, /v1/rules, /v1/quotas, /v1/tokens, /v1/revocations, \
          /v1/mirrors, /v1/leases, /v1/lanes, /v1/restarts, /v1/shards, /v1/waiting/{{name}}, /v1/debug/kill, \
-         /livez, /readyz, /startupz and /metrics",
+         /registry/subjects, /livez, /readyz, /startupz and /metrics",
         uri.path()
     );
-    HttpError::invalid(message).with_status(StatusCode::NOT_FOUND)
+    HttpError::invalid(message).with_status(StatusCode::NOT_FOUND).into_response()
 }
 
 async fn method_not_allowed(method: Method, uri: Uri) -> HttpError {

@@ -22,6 +22,7 @@ use pyralog_mirror::Mirrors;
 use pyralog_pharaoh::Pharaoh;
 use pyralog_programs::Programs;
 use pyralog_query::Queries;
+use pyralog_registry::Registry;
 use pyralog_shen::Shen;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::net::TcpListener;
@@ -49,6 +50,8 @@ impl From<Observe> for HttpServerMessage {
 pub struct HttpArguments {
     /// The bound, nonblocking socket.
     pub listener: Arc<TcpListener>,
+    /// A further socket for the schema registry.
+    pub registry_listener: Option<Arc<TcpListener>>,
     /// Logins and rights.
     pub access: Access,
     /// The client of the Obelisks, with the copy of the directory.
@@ -69,6 +72,8 @@ pub struct HttpArguments {
     pub backups: Option<Arc<Backups>>,
     /// The mirrors. `None` on an Obelisk.
     pub mirrors: Option<Arc<Mirrors>>,
+    /// The schema registry. `None` on an Obelisk.
+    pub registry: Option<Arc<Registry>>,
     /// The supervision tree. It is set after the start, because it contains this actor.
     pub tree: Arc<OnceLock<SupervisionTree>>,
     /// Constant properties of the node.
@@ -99,7 +104,7 @@ pub struct HttpServerState {
     vitals: Vitals,
     context: HttpContext,
     stop: watch::Sender<bool>,
-    /// A set of one task. Its drop ends the task, also when the actor is killed.
+    /// A task for each port. Its drop ends the tasks, also when the actor is killed.
     accept_loop: JoinSet<()>,
     drain_timeout: Duration,
 }
@@ -128,7 +133,12 @@ impl Actor for HttpServer {
     ) -> Result<HttpServerState, ActorProcessingErr> {
         let limits = arguments.limits.clone();
         let connections = Arc::new(ConnectionLimits::new(limits.connections_max, usize::MAX));
-        let listener = Listener::new(&arguments.listener, "HTTP", connections, child.vitals())?;
+        let listen =
+            |socket| Listener::new(socket, "HTTP", Arc::clone(&connections), child.vitals());
+        let mut listeners = vec![(listen(&arguments.listener)?, false)];
+        listeners.extend(
+            arguments.registry_listener.as_deref().map(listen).transpose()?.map(|it| (it, true)),
+        );
         let drain_timeout = limits.drain_timeout;
         let (stop, stopping) = watch::channel(false);
         let context = HttpContext::new(arguments, child.path(), stopping.clone());
@@ -137,13 +147,16 @@ impl Actor for HttpServer {
         }
         let router = router(context.clone());
         let mut accept_loop = JoinSet::new();
-        accept_loop.spawn(connections::accept(
-            listener,
-            router,
-            context.access.clone(),
-            limits,
-            stopping,
-        ));
+        for (listener, is_registry) in listeners {
+            let router = connections::PortRouter { router: router.clone(), is_registry };
+            accept_loop.spawn(connections::accept(
+                listener,
+                router,
+                context.access.clone(),
+                limits.clone(),
+                stopping.clone(),
+            ));
+        }
         Ok(HttpServerState { vitals: child.vitals(), context, stop, accept_loop, drain_timeout })
     }
 
@@ -173,7 +186,8 @@ impl Actor for HttpServer {
         state.stop.send_replace(true);
         // The accept loop itself closes the remaining connections after `drain_timeout`.
         let timeout = state.drain_timeout + Duration::from_millis(500);
-        let _ = tokio::time::timeout(timeout, state.accept_loop.join_next()).await;
+        let ended = async { while state.accept_loop.join_next().await.is_some() {} };
+        let _ = tokio::time::timeout(timeout, ended).await;
         Ok(())
     }
 }

@@ -64,6 +64,8 @@ impl TestServer {
             ),
             backups: None,
             mirrors: None,
+            registry: None,
+            registry_listener: None,
             listener: Arc::new(TcpListener::bind("127.0.0.1:0").unwrap()),
             pharaoh,
             shen: None,

@@ -108,8 +108,8 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         ErrorCode::RecordTooLarge => MESSAGE_TOO_LARGE,
         // Retriable in Kafka, because a batch may have been damaged in transit.
         ErrorCode::RecordCorrupt => CORRUPT_MESSAGE,
-        ErrorCode::KeyMissing => INVALID_RECORD,
-        ErrorCode::LogMirrored => POLICY_VIOLATION,
+        ErrorCode::KeyMissing | ErrorCode::SchemaRequired => INVALID_RECORD,
+        ErrorCode::LogMirrored | ErrorCode::LogOfRegistry => POLICY_VIOLATION,
         ErrorCode::TimestampInvalid => INVALID_TIMESTAMP,
         ErrorCode::FormatUnsupported => UNSUPPORTED_FOR_MESSAGE_FORMAT,
         ErrorCode::ProducerUnknown => UNKNOWN_PRODUCER_ID,
@@ -170,6 +170,7 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         | ErrorCode::QueryOutOfMemory
         | ErrorCode::QueryOutOfTime
         | ErrorCode::SchemaNotFound
+        | ErrorCode::SchemasDiffer
         | ErrorCode::MirrorNotFound
         | ErrorCode::MirrorExists
         | ErrorCode::MirrorDiverged

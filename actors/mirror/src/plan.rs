@@ -9,12 +9,12 @@ use crate::source::{
     SourcePartitionId, source_invalid,
 };
 use crate::topic_settings::{settings_of, tombstone_ms};
-use crate::topics::{SCHEMAS_LOG, chosen_topics, local_settings, new_log};
+use crate::topics::{chosen_topics, local_settings, new_log};
 use futures::{StreamExt, stream};
 use pyralog_api::{CreateMirrorRequest, MirrorPlan, PlannedLog};
 use pyralog_directory::{DirectoryCommand, FeatureLevel, MirrorCommand, MirrorEntry, MirrorState};
 use pyralog_groups::check_group_name;
-use pyralog_model::{ApiError, Durability, ErrorCode, LogName, LogSettings, Offset};
+use pyralog_model::{ApiError, Durability, ErrorCode, LogName, LogSettings, Offset, SCHEMAS_LOG};
 use pyralog_shen::CreateLog;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -41,6 +41,7 @@ impl Mirrors {
             replication_factor,
             settings,
             check,
+            accept_other_schemas,
         } = request;
         let mut entry = MirrorEntry {
             state: MirrorState::Running,
@@ -76,6 +77,12 @@ impl Mirrors {
         }
         entry.source_cluster = metadata.cluster.clone();
         let mut plan = self.plan(&entry, &source, &metadata).await?;
+        if !accept_other_schemas
+            && metadata.topics.contains_key(SCHEMAS_LOG)
+            && plan.logs.iter().all(|log| log.name != SCHEMAS_LOG)
+        {
+            self.check_same_schemas(&source, &metadata).await?;
+        }
         if check {
             add_grants(&mut plan, &source, &metadata).await;
         } else {
@@ -104,7 +111,7 @@ impl Mirrors {
         }
         let names: Vec<&str> = topics.iter().map(|(name, _)| name.as_str()).collect();
         if metadata.topics.contains_key(SCHEMAS_LOG) && !names.contains(&SCHEMAS_LOG) {
-            notes.insert(format!("{SCHEMAS_LOG} is not copied, because this cluster has its own; the ids of schemas may differ"));
+            notes.insert(format!("{SCHEMAS_LOG} is not copied, because this cluster has its own; register each new schema of the source here too, with its id"));
         }
         let unused =
             entry.logs.iter().filter(|pattern| !names.iter().any(|name| matches(pattern, name)));

@@ -10,7 +10,7 @@ use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_directory::{
     Directory, MirrorEntry, MirrorStage, MirrorTable, MirroredLog, MirroredLogChange,
 };
-use pyralog_model::{ApiError, LogName, Offset};
+use pyralog_model::{ApiError, LogName, Offset, SCHEMAS_LOG};
 use pyralog_shen::CreateLog;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,8 +18,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 pub(crate) const TOPICS_JOB: &str = "topics";
-/// The log of a schema registry. The values of other logs refer to it.
-pub(crate) const SCHEMAS_LOG: &str = "_schemas";
+
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// The time in the directory may be behind by this share of `delete.retention.ms`.
 const COMPLETE_SHARE: i64 = 8;

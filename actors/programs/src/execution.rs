@@ -114,6 +114,7 @@ impl FaultCause {
             ErrorCode::RecordTooLarge
             | ErrorCode::LogMirrored
             | ErrorCode::KeyMissing
+            | ErrorCode::SchemaRequired
             | ErrorCode::TimestampInvalid
             | ErrorCode::MessageInvalid
             | ErrorCode::CounterNameInvalid

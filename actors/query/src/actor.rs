@@ -6,7 +6,7 @@
 use crate::catalog::SharedSnapshot;
 use crate::counters::{AtomicQueryCounters, QueryCounters};
 use crate::engine::{Engine, QueryGoal, QueryRequest, QuerySources, QueryText};
-use crate::registry_log::RegistryLog;
+
 use crate::{
     ColumnFiles, PostgresQuery, PostgresType, ProgramFunctions, QuerySettings, ResultStream,
     RunOptions, SqlScalar,
@@ -17,7 +17,7 @@ use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildContext, ChildSpec, Observe, Vitals};
 use pyralog_cluster::{Links, PeerStream, ServiceFuture, StreamService, StreamServiceId};
 use pyralog_groups::Transactions;
-use pyralog_model::{ApiError, Schema};
+use pyralog_model::ApiError;
 use pyralog_partition::ScarabIdSource;
 use pyralog_pharaoh::Pharaoh;
 use pyralog_shen::Shen;
@@ -109,17 +109,9 @@ impl Actor for QueryEngine {
             links,
             settings,
         } = arguments;
-        let registry = queries.registry();
-        let sources = QuerySources {
-            shen,
-            transactions,
-            pharaoh,
-            system,
-            ids,
-            programs,
-            column_files,
-            registry,
-        };
+
+        let sources =
+            QuerySources { shen, transactions, pharaoh, system, ids, programs, column_files };
         let engine = Engine::start(sources, links.clone(), settings, queries.atomic_counters())?;
         let engine = Arc::new(engine);
         queries.set_engine(&engine);
@@ -194,7 +186,7 @@ impl StreamService for TaskService {
 pub struct Queries {
     engine: Arc<RwLock<Option<Arc<Engine>>>>,
     counters: Arc<AtomicQueryCounters>,
-    registry: RegistryLog,
+
     shared_snapshot: Option<SharedSnapshot>,
 }
 
@@ -270,19 +262,6 @@ impl Queries {
         Ok(columns.fields().iter().map(|field| PostgresType::of(field.data_type())).collect())
     }
 
-    /// The columns for the newest Avro schema of a subject in the log `_schemas`, and the fields without one.
-    ///
-    /// # Errors
-    /// `schema-not-found`, `schema-invalid`, or the log is not available.
-    pub async fn schema_of_subject(
-        &self,
-        shen: &Shen,
-        subject: &str,
-    ) -> Result<(Schema, Vec<String>), ApiError> {
-        self.registry.catch_up(shen).await;
-        self.registry.schemas().columns_of(subject)
-    }
-
     /// A sentence for each Iceberg table of the cluster that is behind its log.
     pub async fn late_tables(&self) -> Vec<String> {
         let Some(files) = self.engine().and_then(|engine| engine.column_files()) else {
@@ -300,10 +279,6 @@ impl Queries {
         // Otherwise the query would count as cancelled.
         result.next().await.transpose()?;
         Ok(Arc::clone(result.schema()))
-    }
-
-    pub(crate) fn registry(&self) -> RegistryLog {
-        self.registry.clone()
     }
 
     fn start(

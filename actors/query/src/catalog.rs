@@ -146,7 +146,8 @@ impl QuerySnapshot {
         let (shen, transactions) = (sources.shen.clone(), sources.transactions.clone());
         let logs = shen.view().logs().into_iter().map(|log| (log.name.to_string(), log));
         let logs = logs.filter(|(name, _)| caller.may_see(ResourceType::Log, name)).collect();
-        let (registry, column_files) = (sources.registry.schemas(), sources.column_files.clone());
+        let (registry, column_files) =
+            (sources.shen.schemas().known(), sources.column_files.clone());
         QuerySnapshot {
             shen,
             caller,
@@ -160,7 +161,7 @@ impl QuerySnapshot {
         }
     }
 
-    /// True if a scan reads the values of records, which may be Avro.
+    /// True if a scan reads the values of records, which may be Avro or Protobuf.
     pub(crate) fn reads_values(&self) -> bool {
         self.reads_values.load(Ordering::Relaxed)
     }

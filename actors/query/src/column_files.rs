@@ -29,7 +29,7 @@ pub(crate) use requests::read_footer;
 
 use crate::Queries;
 use crate::counters::AtomicQueryCounters;
-use crate::registry_log::RegistryLog;
+
 use folder::ColumnsFolder;
 use progress::TableProgress;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
@@ -84,7 +84,7 @@ impl ColumnFileSettings {
 pub struct ColumnFileArguments {
     /// The façade for the partitions of this node.
     pub shen: Shen,
-    /// The queries, whose Avro schemas the builder shares.
+    /// The queries, whose counters the builder shares.
     pub queries: Queries,
     /// The coordinators, whose decisions keep the transactions of an Iceberg table whole.
     pub transactions: Transactions,
@@ -104,7 +104,7 @@ pub struct ColumnFileArguments {
 pub struct ColumnFiles {
     shen: Shen,
     transactions: Transactions,
-    registry: RegistryLog,
+
     counters: Arc<AtomicQueryCounters>,
     folder: ColumnsFolder,
     clock: Arc<dyn Clock>,
@@ -169,7 +169,6 @@ impl ColumnFiles {
             settings,
         } = arguments;
         let files = Arc::new(ColumnFiles {
-            registry: queries.registry(),
             counters: queries.atomic_counters(),
             folder: ColumnsFolder { disk, path: folder },
             runtime: Handle::current(),
@@ -197,6 +196,7 @@ impl ColumnFiles {
         let schema = log.schema.as_ref().filter(|_| has_files)?;
         Some(columns_fingerprint(
             schema,
+            &log.settings,
             self.shen.view().log(SchemaRegistry::LOG).map(|log| log.number),
         ))
     }

@@ -27,7 +27,7 @@ use crate::catalog::SharedSnapshot;
 use crate::counters::AtomicQueryCounters;
 use crate::distribution::{RemoteQueries, TaskTransport, serve_shuffle, serve_task};
 use crate::postgres::PostgresQuery;
-use crate::registry_log::RegistryLog;
+
 use crate::result_stream::{QueryTask, ResultStream};
 use crate::{ColumnFiles, ProgramFunctions, QuerySettings, RunOptions, SqlScalar};
 use admission::QueryAdmission;
@@ -57,7 +57,6 @@ pub(crate) struct QuerySources {
     pub(crate) ids: Option<Arc<dyn ScarabIdSource>>,
     pub(crate) programs: Option<Arc<dyn ProgramFunctions>>,
     pub(crate) column_files: Option<Arc<ColumnFiles>>,
-    pub(crate) registry: RegistryLog,
 }
 
 /// The text of a statement, and the values of its placeholders.

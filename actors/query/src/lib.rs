@@ -17,7 +17,7 @@
 //! - `catalog`, `table`: logs as tables. [`SystemSchema`]: the `sys` tables.
 //! - `predicate`, `offset_set`, `ranges`: which records a query can skip.
 //! - `scan`: reads records. `pyralog_columns` decodes them.
-//! - [`ColumnFiles`]: Parquet copies that a scan prefers. `registry_log`: the schemas of Avro values.
+//! - [`ColumnFiles`]: Parquet copies that a scan prefers.
 //! - `latest`: the newest record of each key. `postgres`: what PostgreSQL's clients expect.
 //! - `engine`: plans and runs queries. `functions`: SQL functions.
 //! - `distribution`: runs parts of large queries on other nodes.
@@ -49,7 +49,7 @@ mod predicate;
 mod programs;
 mod ranges;
 mod read_only;
-mod registry_log;
+
 mod result_encoder;
 mod result_stream;
 mod scan;
@@ -74,7 +74,7 @@ pub use programs::{
     CollectedRows, ProgramFunction, ProgramFunctionCalls, ProgramFunctions, ProgramTable,
     SqlScalar, SqlScalarType,
 };
-pub use pyralog_columns::{QueryWarnings, SchemaRegistry};
+pub use pyralog_columns::QueryWarnings;
 pub use result_encoder::{ResultEncoder, ResultFormat, json_texts};
 pub use result_stream::ResultStream;
 pub use settings::{QuerySettings, RunOptions};

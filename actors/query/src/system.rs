@@ -10,6 +10,7 @@
 //! | `sys.replicas` | a copy of a partition |
 //! | `sys.column_files` | a partition that can have column files |
 //! | `sys.mirrors` | a partition that is copied from another cluster |
+//! | `sys.schemas` | a version in the schema registry |
 //! | `sys.groups` | a consumer group |
 //! | `sys.group_members` | a member of a consumer group |
 //! | `sys.group_offsets` | an offset that a group has committed |
@@ -45,6 +46,7 @@ mod nodes;
 mod partitions;
 mod programs;
 mod replicas;
+mod schemas;
 mod transactions;
 
 #[cfg(test)]
@@ -103,7 +105,7 @@ pub struct SystemSchema {
 }
 
 /// All tables, in the order in which they are listed.
-static TABLES: [&SystemTableDefinition; 21] = [
+static TABLES: [&SystemTableDefinition; 22] = [
     &nodes::NODES,
     &disks::DISKS,
     &logs::LOGS,
@@ -112,6 +114,7 @@ static TABLES: [&SystemTableDefinition; 21] = [
     &replicas::REPLICAS,
     &column_files::COLUMN_FILES,
     &mirrors::MIRRORS,
+    &schemas::SCHEMAS,
     &groups::GROUPS,
     &groups::GROUP_MEMBERS,
     &group_offsets::GROUP_OFFSETS,

@@ -58,6 +58,6 @@ impl Administration {
     /// The log, if the caller may change it.
     fn changeable(&self, number: LogNumber) -> Result<Arc<LogMetadata>, ApiError> {
         let log = self.view.log_by_number(number)?;
-        check_changeable(&log.name, self.for_cluster).map(|()| log)
+        check_changeable(&self.view, &log.name, self.for_cluster).map(|()| log)
     }
 }

@@ -276,6 +276,19 @@ impl LedPartition {
         self.leadership.is_just_recovered()
     }
 
+    /// How often the partition may have gone back since its last record was written. Each time skips epochs.
+    pub fn losses_since_last_record(&self) -> u32 {
+        let skipped = self
+            .leadership
+            .served()
+            .map_or(0, |it| it.appender.epoch().0.saturating_sub(it.log.last_epoch().0));
+        if self.has_just_gone_back() {
+            (skipped / (2 * pyralog_model::LeaderEpoch::GAP_MIN)).max(1)
+        } else {
+            0
+        }
+    }
+
     /// Like `is_just_recovered`, but false for a new partition of a node that was restored earlier.
     pub fn has_just_gone_back(&self) -> bool {
         self.leadership

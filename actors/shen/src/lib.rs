@@ -18,6 +18,7 @@ mod shen;
 mod admin;
 mod internal_log;
 mod records;
+mod schema_log;
 mod tier;
 mod view;
 
@@ -50,6 +51,7 @@ pub use records::{
     RecordReader, Records, RecoveredPartition, StartedRead, ValidatedAppend, ValidatedBatches,
     VisibleRecord,
 };
+pub use schema_log::SchemaLog;
 pub use shen::{NodeIdentity, Shen, ShenSettings};
 pub use tier::{
     BackupReport, LogPoints, PartitionBackup, RestoreProgress, Tier, UploadOrder, UploadSlot,

@@ -188,7 +188,11 @@ impl Records {
         partition: PartitionId,
         before: Offset,
     ) -> Result<Offset, ApiError> {
-        check_changeable(&self.view.log_by_number(partition.log)?.name, self.for_cluster)?;
+        check_changeable(
+            &self.view,
+            &self.view.log_by_number(partition.log)?.name,
+            self.for_cluster,
+        )?;
         self.repeat_during_failover(&[partition], || async move {
             let served = match self.host(partition)? {
                 PartitionHost::Here(served) => served,
@@ -231,5 +235,13 @@ impl Records {
         let header = header.ok_or_else(|| ApiError::unavailable("the partition"))?;
         let written_in = LeaderEpoch(u32::try_from(header.leader_epoch).unwrap_or(0));
         Ok(is_epoch_gap(written_in, self.watermarks(id)?.epoch))
+    }
+}
+
+impl Records {
+    /// The handle that reads the log `_schemas`, whichever handle asks.
+    pub(crate) fn for_registry(&self) -> Records {
+        let (isolation, reader_pool) = (Isolation::ReadCommitted, ReaderPool::Foreground);
+        Records { is_for_all_nodes: true, isolation, reader_pool, ..self.clone() }
     }
 }

@@ -4,6 +4,7 @@
 use crate::admin::Administration;
 use crate::peers::{PeerService, Peers};
 use crate::records::Records;
+use crate::schema_log::SchemaLog;
 use crate::tier::Tier;
 use crate::view::ClusterView;
 use pyralog_cluster::Links;
@@ -56,6 +57,11 @@ impl Shen {
     /// Changes logs and nodes.
     pub fn admin(&self) -> &Administration {
         &self.admin
+    }
+
+    /// The schemas of the registry.
+    pub fn schemas(&self) -> SchemaLog {
+        SchemaLog::new(&self.records)
     }
 
     /// What this node knows about logs, nodes and partitions.
@@ -164,10 +170,16 @@ impl Shen {
     }
 }
 
-/// Only the cluster itself may change an internal log or its records.
-pub(crate) fn check_changeable(name: &LogName, for_cluster: bool) -> Result<(), ApiError> {
-    if for_cluster || !name.is_internal() {
+/// Only the cluster itself may change an internal log, the log of its registry, or their records.
+pub(crate) fn check_changeable(
+    view: &ClusterView,
+    name: &LogName,
+    for_cluster: bool,
+) -> Result<(), ApiError> {
+    if for_cluster {
         return Ok(());
+    } else if !name.is_internal() {
+        return view.check_not_registry_log(name);
     }
     let message = format!("'{name}' is one of the cluster's own logs: it can be read, not changed");
     Err(ApiError::new(ErrorCode::LogNameInvalid, message))

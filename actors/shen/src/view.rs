@@ -44,6 +44,7 @@ pub struct ClusterView {
     /// `None` if this node has no bucket.
     pub(crate) tier: Option<Tier>,
     views: Arc<DirectoryViewCache>,
+    pub(crate) schemas: Arc<crate::schema_log::FollowedSchemas>,
 }
 
 impl ClusterView {
@@ -64,6 +65,7 @@ impl ClusterView {
             tier: None,
             planner: SharedPlannerState::default(),
             views: Arc::default(),
+            schemas: Arc::default(),
         }
     }
 

@@ -227,6 +227,9 @@ async fn success_response(response: Response<Incoming>) -> Result<Response<Incom
     let body = read_body(response).await?;
     match serde_json::from_slice::<ErrorResponse>(&body) {
         Ok(ErrorResponse { error }) => Err(Failure::from_server(&error.code, &error.message)),
+        Err(_) if let Ok(error) = serde_json::from_slice(&body) => {
+            Err(crate::schema::failure_of(status, error))
+        }
         Err(_) if status == StatusCode::NOT_FOUND => {
             Err(Failure::failed("the server does not have this API; is it a Pyralog node?"))
         }

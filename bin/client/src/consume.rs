@@ -38,6 +38,9 @@ pub struct ConsumeArguments {
     /// Stop after this many records
     #[arg(long, value_name = "N")]
     pub limit: Option<u64>,
+    /// Print Avro and Protobuf values as JSON, with the schemas of the registry
+    #[arg(long)]
+    pub decode: bool,
     /// Output format of a record
     #[arg(short = 'o', long, alias = "output", default_value = "value")]
     pub format: RecordFormat,
@@ -118,6 +121,9 @@ fn path(arguments: &ConsumeArguments) -> String {
     if arguments.until_end {
         path.push_str("&until_end=true");
     }
+    if arguments.decode {
+        path.push_str("&decode=true");
+    }
     if let Some(partition) = arguments.partition {
         let _ = write!(path, "&partition={partition}");
     }
@@ -137,6 +143,12 @@ fn print(line: &Bytes, format: RecordFormat, out: &mut impl Write) -> Result<(),
             });
         }
     };
+    if let Some(cause) = &record.decode_error {
+        let (partition, offset) = (record.partition, record.offset);
+        output::print_note(&format!(
+            "warning: offset {offset} of partition {partition} is not decoded: {cause}"
+        ));
+    }
     match format {
         RecordFormat::Json => out.write_all(line)?,
         RecordFormat::Value => out.write_all(&bytes(record.value)?)?,

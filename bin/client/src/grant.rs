@@ -16,10 +16,10 @@ use std::net::IpAddr;
 pub struct RuleArguments {
     /// A user, Program:NAME, or '*' for all users
     who: String,
-    /// Write to the logs, and read their settings
+    /// Write to the logs, read their settings, and register schemas for them
     #[arg(long)]
     produce: bool,
-    /// Read the logs and their settings, and take part in the groups
+    /// Read the logs, their settings and their schemas, and take part in the groups
     #[arg(long)]
     consume: bool,
     /// Operations on all named resources, comma-separated
@@ -34,6 +34,9 @@ pub struct RuleArguments {
     /// A transactional id
     #[arg(long, value_name = "NAME")]
     transactional_id: Vec<String>,
+    /// A subject of the schema registry
+    #[arg(long, value_name = "NAME")]
+    subject: Vec<String>,
     /// A named actor, or durable ones as 'KIND/*'
     #[arg(long, value_name = "NAME")]
     actor: Vec<String>,
@@ -95,6 +98,7 @@ impl RuleArguments {
             (ResourceType::Log, &self.log),
             (ResourceType::Group, &self.group),
             (ResourceType::TransactionalId, &self.transactional_id),
+            (ResourceType::Subject, &self.subject),
             (ResourceType::Actor, &self.actor),
             (ResourceType::Program, &self.program),
             (ResourceType::Counter, &self.counter),
@@ -116,7 +120,7 @@ impl RuleArguments {
     }
 
     fn rules_for(&self, resource: ResourceType, pattern: &str) -> Result<Vec<AccessRule>, Failure> {
-        use ResourceType::{Group, Log, TransactionalId};
+        use ResourceType::{Group, Log, Subject, TransactionalId};
         let stem = pattern.strip_suffix('*');
         if stem.unwrap_or(pattern).contains('*') {
             return Err(usage(format!(
@@ -128,8 +132,10 @@ impl RuleArguments {
                 .help("repeat --log for each log"));
         }
         let implied = [
-            (self.produce && matches!(resource, Log | TransactionalId)).then_some(Operation::Write),
-            (self.consume && matches!(resource, Log | Group)).then_some(Operation::Read),
+            (self.produce && matches!(resource, Log | TransactionalId | Subject))
+                .then_some(Operation::Write),
+            (self.consume && matches!(resource, Log | Group | Subject)).then_some(Operation::Read),
+            (self.produce && resource == Subject && !self.deny).then_some(Operation::Read),
             ((self.produce || self.consume) && resource == Log && !self.deny)
                 .then_some(Operation::DescribeConfigs),
         ];
@@ -155,8 +161,27 @@ impl RuleArguments {
         Ok(rules)
     }
 
-    /// The rules to revoke. `--produce` and `--consume` share the rule for the settings of a log, so it
-    /// ends only with the last of the two.
+    /// The rules for the subjects of the logs of `--produce` and `--consume`.
+    fn subject_rules(&self) -> Result<Vec<AccessRule>, Failure> {
+        let subjects = self.log.iter().filter(|_| self.produce || self.consume).flat_map(|log| {
+            match log.ends_with('*') {
+                true => vec![log.clone()],
+                false => vec![format!("{log}-key"), format!("{log}-value")],
+            }
+        });
+        let mut rules = BTreeSet::new();
+        for subject in subjects {
+            let all = self.rules_for(ResourceType::Subject, &subject)?.into_iter();
+            rules.extend(all.filter(|it| {
+                it.operation == Operation::Read && (self.consume || !self.deny)
+                    || it.operation == Operation::Write && self.produce
+            }));
+        }
+        Ok(rules.into_iter().collect())
+    }
+
+    /// The rules to revoke. `--produce` and `--consume` share the rules for the settings and the schemas of a log, so these
+    /// end only with the last of the two.
     fn rules_to_revoke(&self, existing: &[AccessRule]) -> Result<Vec<AccessRule>, Failure> {
         let named = self.rules()?;
         let is_needed = |settings: &AccessRule| {
@@ -168,7 +193,27 @@ impl RuleArguments {
             rule.operation == Operation::DescribeConfigs
                 && !self.operation.contains(&rule.operation)
         };
-        Ok(named.iter().filter(|rule| !(is_shared(rule) && is_needed(rule))).cloned().collect())
+        let is_read_by_other = |subject: &AccessRule| {
+            let log = subject
+                .name
+                .strip_suffix("-key")
+                .or(subject.name.strip_suffix("-value"))
+                .filter(|_| !subject.prefix);
+            let name = log.unwrap_or(&subject.name).to_owned();
+            subject.operation == Operation::Read
+                && !subject.deny
+                && is_needed(&AccessRule { resource: ResourceType::Log, name, ..subject.clone() })
+        };
+        let subjects = self
+            .subject_rules()?
+            .into_iter()
+            .filter(|rule| existing.contains(rule) && !is_read_by_other(rule));
+        Ok(named
+            .iter()
+            .filter(|rule| !(is_shared(rule) && is_needed(rule)))
+            .cloned()
+            .chain(subjects)
+            .collect())
     }
 }
 
@@ -191,7 +236,22 @@ pub fn grant(arguments: &RuleArguments) -> Result<(), Failure> {
         ChangeRulesRequest { add: arguments.rules()?, delete: Vec::new() },
         arguments.api.client()?,
     );
-    let RuleList { rules } = block_on(client.post("/v1/rules", &request))?;
+    let RuleList { mut rules, has_subjects } = block_on(client.post("/v1/rules", &request))?;
+    // A grant for logs must not raise the feature level, because that ends the way back to an earlier release.
+    let add = arguments.subject_rules()?;
+    if has_subjects && !add.is_empty() {
+        rules.extend(
+            block_on(
+                client
+                    .post::<RuleList>("/v1/rules", &ChangeRulesRequest { add, delete: Vec::new() }),
+            )?
+            .rules,
+        );
+    } else if !add.is_empty() {
+        output::print_note(
+            "note: below feature level 7, this gives no rights in the schema registry; --subject adds them",
+        );
+    }
     if let Some(name) = principal(&arguments.who).strip_prefix("User:") {
         note_unknown_user(&client, name);
     }
@@ -202,10 +262,10 @@ pub fn grant(arguments: &RuleArguments) -> Result<(), Failure> {
 
 pub fn revoke(arguments: &RuleArguments) -> Result<(), Failure> {
     let client = arguments.api.client()?;
-    let RuleList { rules: existing } = block_on(client.get("/v1/rules"))?;
+    let RuleList { rules: existing, .. } = block_on(client.get("/v1/rules"))?;
     let request =
         ChangeRulesRequest { add: Vec::new(), delete: arguments.rules_to_revoke(&existing)? };
-    let RuleList { rules } = block_on(client.post("/v1/rules", &request))?;
+    let RuleList { rules, .. } = block_on(client.post("/v1/rules", &request))?;
     if rules.is_empty() {
         return Err(Failure::new(FailureStatus::NotFound, "there is no such rule, so nothing was revoked")
             .help("`pyralog grants` shows the rules; `pyralog grant --deny` takes a part of a wider rule away"));
@@ -218,7 +278,7 @@ fn lines(verb: &str, rules: &[AccessRule]) -> String {
 }
 
 pub fn list(GrantsArguments { who, api }: &GrantsArguments) -> Result<(), Failure> {
-    let RuleList { mut rules } = block_on(api.client()?.get("/v1/rules"))?;
+    let RuleList { mut rules, .. } = block_on(api.client()?.get("/v1/rules"))?;
     if let Some(principal) = who.as_deref().map(principal) {
         rules.retain(|rule| {
             rule.principal == principal

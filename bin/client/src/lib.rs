@@ -39,6 +39,7 @@ pub mod produce;
 pub mod quota;
 pub mod restore;
 pub mod revocation;
+pub mod schema;
 pub mod sql;
 pub mod status;
 pub mod trigger;

@@ -37,7 +37,7 @@ pub enum LogCommand {
         /// Columns of the JSON values for SQL: 'carrier TEXT, dep_delay BIGINT', or @FILE
         #[arg(long, value_name = "COLUMNS", allow_hyphen_values = true)]
         schema: Option<String>,
-        /// Take the columns from the newest Avro schema of this subject in the log _schemas
+        /// Take the columns from the newest schema of this subject in the registry
         #[arg(long, value_name = "SUBJECT", conflicts_with = "schema")]
         schema_from: Option<String>,
         /// Validate the request without creating the log

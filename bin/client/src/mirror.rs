@@ -97,6 +97,9 @@ pub struct CreateMirrorArguments {
     /// Show what would be copied, and change nothing
     #[arg(long)]
     check: bool,
+    /// Go on although the ids of its schemas mean other schemas here
+    #[arg(long)]
+    accept_other_schemas: bool,
     /// The bytes per second that each node may fetch, such as 50MB
     #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
     rate: Option<u64>,
@@ -165,6 +168,7 @@ fn create(arguments: CreateMirrorArguments) -> Result<(), Failure> {
         logs,
         groups,
         check,
+        accept_other_schemas,
         rate,
         follow_deletes,
         replication_factor,
@@ -185,6 +189,7 @@ fn create(arguments: CreateMirrorArguments) -> Result<(), Failure> {
         replication_factor,
         settings,
         check,
+        accept_other_schemas,
     };
     let plan = block_on(request_mirror(&api.client()?, &request))?;
     let next = match check {

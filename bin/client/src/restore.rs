@@ -30,6 +30,9 @@ pub struct RestoreLogArguments {
     /// Take no restore point, although the log can then end within a transaction
     #[arg(long)]
     pub newest: bool,
+    /// Go on although the ids of its schemas mean other schemas here
+    #[arg(long)]
+    pub accept_other_schemas: bool,
     /// Id of the cluster that had the log [default: this cluster]
     #[arg(long, value_name = "CLUSTER_ID")]
     pub from: Option<String>,
@@ -59,9 +62,25 @@ pub struct RestoreClusterArguments {
 }
 
 pub fn log(arguments: RestoreLogArguments) -> Result<(), Failure> {
-    let RestoreLogArguments { name, new_name, until, deleted, newest, from, no_verify, api } =
-        arguments;
-    let request = RestoreLogRequest { new_name, from, until_ms: until, deleted, newest };
+    let RestoreLogArguments {
+        name,
+        new_name,
+        until,
+        deleted,
+        newest,
+        accept_other_schemas,
+        from,
+        no_verify,
+        api,
+    } = arguments;
+    let request = RestoreLogRequest {
+        new_name,
+        from,
+        until_ms: until,
+        deleted,
+        newest,
+        accept_other_schemas,
+    };
     let path = format!("{}/restore", Resource::Log.path(&name));
     let RestoreLogResponse { begun, warning } = block_on(api.client()?.post(&path, &request))?;
     if begun.point_ms.is_some() {

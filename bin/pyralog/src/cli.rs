@@ -33,6 +33,7 @@ use pyralog_client::produce::ProduceArguments;
 use pyralog_client::quota::QuotaCommand;
 use pyralog_client::restore::RestoreClusterArguments;
 use pyralog_client::revocation::RevocationCommand;
+use pyralog_client::schema::SchemaCommand;
 use pyralog_client::sql::SqlArguments;
 use pyralog_client::trigger::TriggerCommand;
 use pyralog_client::user::UserCommand;
@@ -163,6 +164,11 @@ pub enum CliCommand {
     Trigger {
         #[command(subcommand)]
         command: TriggerCommand,
+    },
+    /// Register, check and show schemas of Avro, Protobuf and JSON Schema
+    Schema {
+        #[command(subcommand)]
+        command: SchemaCommand,
     },
     /// Copy topics and groups from Kafka or another cluster, with their offsets
     Mirror {
@@ -353,6 +359,7 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         CliCommand::ClientConfig(arguments) => pyralog_client::client_config::run(&arguments),
         CliCommand::Cluster { command } => pyralog_client::cluster::run(command),
         CliCommand::Trigger { command } => pyralog_client::trigger::run(command),
+        CliCommand::Schema { command } => pyralog_client::schema::run(command),
         CliCommand::Mirror { command } => pyralog_client::mirror::run(command),
         CliCommand::Backup { command } => pyralog_client::backup::run(command),
         CliCommand::Restore(arguments) => pyralog_client::restore::cluster(arguments),

@@ -19,6 +19,8 @@ pub struct Listeners {
     pub http: Arc<TcpListener>,
     /// Socket for PostgreSQL clients.
     pub sql: Option<Arc<TcpListener>>,
+    /// Socket with only the schema registry.
+    pub registry: Option<Arc<TcpListener>>,
     /// Socket for other nodes.
     pub link: Arc<TcpListener>,
 }
@@ -50,19 +52,29 @@ impl Listeners {
             }
             kafka = Some(sockets.into());
         }
+        let registry = settings.pyramid.as_ref().and_then(|pyramid| pyramid.registry_addr.as_ref());
         Ok(Listeners {
             kafka,
             named_kafka,
             http: Arc::new(bind("http_addr", &settings.http_addr, random_ports, help)?),
             link: Arc::new(bind(settings.link_key(), &settings.link_addr, random_ports, help)?),
             sql: bind_sql(settings, random_ports, help)?.map(Arc::new),
+            registry: registry
+                .map(|it| bind("registry_addr", it, false, help))
+                .transpose()?
+                .map(Arc::new),
         })
     }
 
     /// Frees the ports, although handles of the stopped node may still hold the sockets.
     pub fn close(&self) {
         let kafka = self.kafka.as_deref().unwrap_or_default();
-        for listener in kafka.iter().chain([&*self.http, &*self.link]).chain(self.sql.as_deref()) {
+        for listener in kafka
+            .iter()
+            .chain([&*self.http, &*self.link])
+            .chain(self.sql.as_deref())
+            .chain(self.registry.as_deref())
+        {
             // Where this is not supported, the port is free when the last handle is dropped.
             let _ = rustix::net::shutdown(listener, rustix::net::Shutdown::Both);
         }

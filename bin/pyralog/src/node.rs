@@ -368,6 +368,7 @@ fn node_arguments(options: &NodeStartOptions<'_>, tier: Option<TierOptions>) -> 
         }),
         pyramid: settings.pyramid.as_ref().map(|pyramid| pyramid_arguments(options, pyramid, tier)),
         http_listener: Arc::clone(&options.listeners.http),
+        registry_listener: options.listeners.registry.clone(),
         node_info: NodeInfo {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             name: node.name.clone(),

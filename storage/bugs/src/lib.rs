@@ -167,6 +167,15 @@ pub enum ClusterBug {
     /// A single node does not store that a mirrored log has gaps, so `count(*)` counts offsets after a restart.
     /// Test: `scenarios::mirroring::gaps_after_a_restart`
     MirrorSetsNoGapMark,
+    /// The writer of the registry decides a change with the schemas that its node has happened to read.
+    /// Test: `scenarios::schemas::kills`
+    RegistryWriterIsUnfenced,
+    /// A node that cannot read the log `_schemas` answers from its memory that a schema does not exist.
+    /// Test: `scenarios::schemas::stale_node`
+    RegistryAnswersWhileStale,
+    /// The registry skips no ids after a loss of records.
+    /// Test: `scenarios::schemas::restored`
+    RegistryReusesIds,
 }
 
 impl ClusterBug {

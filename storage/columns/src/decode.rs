@@ -9,7 +9,7 @@
 mod decimal;
 mod document;
 mod field;
-mod framing;
+
 mod layout;
 mod system;
 pub(crate) mod time;
@@ -18,9 +18,7 @@ mod time_numbers;
 pub use document::json_field;
 pub use field::JsonValue;
 pub use field::{column_accepts, is_doubtful_time};
-pub(crate) use framing::{probable_format, unframed};
 
-use crate::avro::{SchemaRegistry, ValueReader};
 use crate::table::SystemColumn;
 use crate::warnings::QueryWarnings;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
@@ -29,6 +27,7 @@ use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use document::DocumentDecoder;
 use pyralog_model::{ApiError, Record, ScarabId, Schema};
+use pyralog_schemas::{SchemaRegistry, ValueReader};
 use system::SystemColumnBuilder;
 
 /// A batch of columns is finished when it holds this many bytes, even if it has few rows.
@@ -149,7 +148,7 @@ impl RowDecoder {
     /// Adds a row. Returns the number of its fields that do not fit their column.
     ///
     /// # Errors
-    /// The schema of an Avro value is not available. The decoder cannot be used after that.
+    /// The schema of a value is not available. The decoder cannot be used after that.
     pub fn push(&mut self, position: &BatchRecordFields, record: &Record) -> Result<u64, ApiError> {
         self.bytes += self.sources.len() * size_of::<u64>();
         for builder in &mut self.system {
@@ -157,7 +156,11 @@ impl RowDecoder {
         }
         self.rows += 1;
         let Some(document) = &mut self.document else { return Ok(0) };
-        let value = record.value.as_deref().map(|value| self.values.read(value)).transpose()?;
+        let value = record
+            .value
+            .as_deref()
+            .map(|value| self.values.read(value, &record.headers))
+            .transpose()?;
         self.bytes += value.map_or(0, |value| value.bytes.len());
         Ok(document.push(value))
     }

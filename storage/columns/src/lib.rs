@@ -2,19 +2,16 @@
 //! it which values a column takes.
 //!
 //! - `table`: the columns of a log.
-//! - `decode`: turns records and their JSON into these columns.
+//! - `decode`: turns records and their JSON into these columns. `pyralog-schemas` converts other formats first.
 //! - `warnings`: the values that did not fit.
-//! - `avro`: converts Avro values to JSON first.
 //! - `file`: stores these columns in Parquet. `iceberg` describes such files as a table.
 
-mod avro;
 mod decode;
 mod file;
 mod iceberg;
 mod table;
 mod warnings;
 
-pub use avro::{ReadValue, SchemaRegistry, UsedSchemas, ValueReader};
 pub use decode::time::local_offset_seconds;
 pub use decode::{
     BatchRecordFields, JsonValue, RowDecoder, column_accepts, is_doubtful_time, json_field,
@@ -26,5 +23,6 @@ pub use file::{
 pub use iceberg::{
     CutFiles, IcebergChange, IcebergDataFile, IcebergFiles, IcebergTable, PartitionCut,
 };
+pub use pyralog_schemas::{ReadValue, SchemaRegistry, UsedSchemas, ValueReader};
 pub use table::{SystemColumn, UTC, has_text_views, table_schema, with_text_views};
 pub use warnings::{QueryWarnings, Tally, WarningSubject};

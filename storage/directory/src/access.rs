@@ -364,6 +364,11 @@ impl AccessChange {
     pub(crate) fn required_level(&self) -> FeatureLevel {
         match self {
             AccessChange::Revoke(..) => FeatureLevel::REVOCATIONS,
+            AccessChange::AddRule(rule) | AccessChange::DeleteRule(rule)
+                if rule.resource == pyralog_model::ResourceType::Subject =>
+            {
+                FeatureLevel::SCHEMAS
+            }
             AccessChange::CreateUser(_, verifiers) | AccessChange::SetPassword(_, verifiers)
                 if verifiers.contains_key(&ScramMechanism::NormalisedSha256) =>
             {

@@ -12,7 +12,7 @@
 //! | 4 | the bucket, tiered logs and restores |
 //! | 5 | known manifests; restores that change their node; messages, timers and requests of durable actors; users, rules and quotas |
 //! | 6 | transactions; groups of the consumer protocol; `pyralog.iceberg` |
-//! | 7 | the origins of restored logs; floors of counters after a restore from archives; pages of manifests; missed recoveries; lost commits; revocations; reassigned partitions; split shards; mirrors |
+//! | 7 | the origins of restored logs; floors of counters after a restore from archives; pages of manifests; missed recoveries; lost commits; revocations; reassigned partitions; split shards; mirrors; the schema registry |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
@@ -83,6 +83,8 @@ impl FeatureLevel {
     pub const JOURNALS: FeatureLevel = FeatureLevel(7);
     /// The level that adds mirrors.
     pub const MIRRORS: FeatureLevel = FeatureLevel(7);
+    /// The level that adds the settings of the schema registry, and rules for subjects.
+    pub const SCHEMAS: FeatureLevel = FeatureLevel(7);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
@@ -93,7 +95,9 @@ impl FeatureLevel {
 
     /// The level that a log with these settings needs.
     pub fn of_settings(settings: &LogSettings) -> FeatureLevel {
-        if settings.first_shards().is_some() {
+        if settings.has_schema_setting() {
+            FeatureLevel::SCHEMAS
+        } else if settings.first_shards().is_some() {
             FeatureLevel::SPLIT_SHARDS
         } else if settings.has_iceberg_setting() {
             FeatureLevel::ICEBERG
@@ -130,6 +134,8 @@ impl DirectoryCommand {
     /// The level that the cluster must have before this command is proposed.
     pub fn required_level(&self) -> FeatureLevel {
         match self {
+            _ if self.settings().is_some_and(LogSettings::has_schema_setting) => FeatureLevel::SCHEMAS,
+            DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_schema_setting() => FeatureLevel::SCHEMAS,
             _ if self.settings().is_some_and(LogSettings::has_iceberg_setting) => FeatureLevel::ICEBERG,
             DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_iceberg_setting() => FeatureLevel::ICEBERG,
             DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.first_shards().is_some() => FeatureLevel::SPLIT_SHARDS,

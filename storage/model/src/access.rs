@@ -66,6 +66,8 @@ pub enum ResourceType {
     Lease,
     /// The host of an outside HTTP service.
     Service,
+    /// A subject of the schema registry.
+    Subject,
 }
 
 /// Allows or denies an operation.
@@ -154,6 +156,7 @@ impl ResourceType {
             ResourceType::Counter => "counter",
             ResourceType::Lease => "lease",
             ResourceType::Service => "service",
+            ResourceType::Subject => "subject",
         }
     }
 }

@@ -124,7 +124,7 @@ error_codes! {
     TlsRequired, "tls-required", GiveUp, "The node accepts this request only over TLS.";
     UserNotFound, "user-not-found", GiveUp, "No user has this name.";
     UserExists, "user-exists", GiveUp, "A user of this name exists already.";
-    SchemaNotFound, "schema-not-found", GiveUp, "The log `_schemas` has no usable schema for an Avro value or a subject.";
+    SchemaNotFound, "schema-not-found", GiveUp, "The log `_schemas` has no usable schema for a value or a subject.";
     LogMirrored, "log-mirrored", GiveUp, "The log is a mirror of another cluster's topic, and is read-only until it is promoted.";
     MirrorNotFound, "mirror-not-found", GiveUp, "No mirror has this name.";
     MirrorExists, "mirror-exists", GiveUp, "A mirror of this name exists already.";
@@ -133,6 +133,9 @@ error_codes! {
     SourceUnavailable, "source-unavailable", Retry, "The source of a mirror does not answer, or is not ready.";
     SourceInvalid, "source-invalid", GiveUp, "The file of a source is invalid, or the source refuses its login or a request.";
     SourceActive, "source-active", GiveUp, "Producers still write to the source, so its logs cannot be promoted.";
+    SchemaRequired, "schema-required", GiveUp, "The log has `pyralog.schema.required`, and a value names no schema of its subject.";
+    SchemasDiffer, "schemas-differ", GiveUp, "The ids in the records of another cluster mean other schemas in this one.";
+    LogOfRegistry, "log-of-registry", GiveUp, "Only the schema registry may change the log `_schemas`.";
 }
 
 impl fmt::Display for ErrorCode {

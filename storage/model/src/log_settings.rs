@@ -2,18 +2,20 @@
 //! `encoding` defines how they are stored. `cleanup` has the settings for retention and
 //! compaction, `timestamps` the limits for timestamps. `ignored` lists settings of Kafka that are
 //! accepted but have no effect. `first_level` has what feature level 1 can store.
-//! `tiering` has the settings of logs whose old records are only in the bucket.
+//! `tiering` has the settings of logs whose old records are only in the bucket, and `schemas` those of the registry.
 
 mod cleanup;
 mod encoding;
 mod first_level;
 mod ignored;
+mod schemas;
 #[cfg(test)]
 mod tests;
 mod tiering;
 mod timestamps;
 
 pub use cleanup::{CleanupPolicy, CleanupSettings};
+pub use schemas::{RegistryOwner, SCHEMAS_LOG};
 pub use timestamps::TimestampLimits;
 
 use crate::Durability;
@@ -148,7 +150,7 @@ const APPEND_TIME: &str = "LogAppendTime";
 impl LogSettings {
     /// Parses and sets one setting, and remembers that it was given.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), SettingError> {
-        if key == FIRST_SHARDS {
+        if is_reserved(key) {
             return Err(SettingError::UnknownKey { key: key.to_owned(), known: known_keys() });
         }
         let value = ignored::shorten(key, value.trim());
@@ -218,7 +220,10 @@ impl LogSettings {
                 None => invalid(setting.expect),
             };
         }
-        match timestamps::validate(key, value).or_else(|| ignored::validate(key, value)) {
+        match timestamps::validate(key, value)
+            .or_else(|| schemas::validate(key, value))
+            .or_else(|| ignored::validate(key, value))
+        {
             Some(Ok(())) => Ok(()),
             Some(Err(expect)) => invalid(expect),
             None => Err(SettingError::UnknownKey { key: key.to_owned(), known: known_keys() }),
@@ -360,7 +365,7 @@ impl LogSettings {
         let is_listed = |rows: &[SettingRow], key: &str| rows.iter().any(|row| row.key == key);
         for (key, value) in &self.given {
             if !is_listed(&rows, key) {
-                rows.push(SettingRow { settable: key != FIRST_SHARDS, ..row(key, value.clone()) });
+                rows.push(SettingRow { settable: !is_reserved(key), ..row(key, value.clone()) });
             }
         }
         if !is_listed(&rows, "compression.type") {
@@ -369,6 +374,11 @@ impl LogSettings {
         rows.sort_by(|a, b| a.key.cmp(&b.key));
         rows
     }
+}
+
+/// True for a setting that only the cluster itself sets.
+fn is_reserved(key: &str) -> bool {
+    [FIRST_SHARDS, schemas::REGISTRY].contains(&key)
 }
 
 fn known_keys() -> String {

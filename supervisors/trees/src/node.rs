@@ -25,6 +25,7 @@ use pyralog_pharaoh::{
     pharaoh_child,
 };
 use pyralog_query::Queries;
+use pyralog_registry::Registry;
 use pyralog_shen::Shen;
 use ractor::SpawnErr;
 use std::net::TcpListener;
@@ -65,6 +66,8 @@ pub struct NodeArguments {
     pub pyramid: Option<PyramidArguments>,
     /// The bound HTTP socket.
     pub http_listener: Arc<TcpListener>,
+    /// A further socket for the schema registry.
+    pub registry_listener: Option<Arc<TcpListener>>,
     /// Facts about the node that do not change while it runs.
     pub node_info: NodeInfo,
     /// Whether the node is ready.
@@ -109,6 +112,8 @@ pub struct NodeTree {
     pub backups: Option<Arc<Backups>>,
     /// The mirrors, on a Pyramid.
     pub mirrors: Option<Arc<Mirrors>>,
+    /// The schema registry, on a Pyramid.
+    pub registry: Option<Arc<Registry>>,
     /// The actors of an embedding program, on a Pyramid.
     pub users: UserActors,
     /// Whether the data directory can be written.
@@ -200,6 +205,7 @@ pub async fn start_node_with(
     let programs = handles.as_ref().map(|handles| handles.programs.clone());
     let backups = handles.as_ref().and_then(|handles| handles.backups.clone());
     let mirrors = handles.as_ref().map(|handles| Arc::clone(&handles.mirrors));
+    let registry = handles.as_ref().map(|handles| Arc::clone(&handles.schema_registry));
     let kafka = handles.as_ref().map(|handles| handles.kafka.clone());
     let queries = handles.map(|handles| handles.queries);
     let additional_metrics = node_metrics(
@@ -222,6 +228,8 @@ pub async fn start_node_with(
         programs,
         backups: backups.clone(),
         mirrors: mirrors.clone(),
+        registry: registry.clone(),
+        registry_listener: arguments.registry_listener,
         pharaoh: pharaoh.clone(),
         tree: Arc::clone(&tree_cell),
         node_info: arguments.node_info,
@@ -241,6 +249,7 @@ pub async fn start_node_with(
         access,
         backups,
         mirrors,
+        registry,
         reports,
         pharaoh,
         shen,

@@ -34,6 +34,7 @@ use pyralog_query::{
     ColumnFileArguments, ColumnFileSettings, ColumnFiles, ConfigRow, MirrorRows, ProgramFunctions,
     Queries, QueryEngineArguments, QuerySettings, SystemSchema, SystemSources, queries_child,
 };
+use pyralog_registry::Registry;
 use pyralog_shen::{NodeIdentity, Peers, Shen, ShenSettings};
 use ractor::{Actor, ActorRef, SpawnErr, call_t};
 use std::collections::BTreeMap;
@@ -123,6 +124,7 @@ pub(crate) struct PyramidHandles {
     pub(crate) programs: Programs,
     pub(crate) backups: Option<Arc<Backups>>,
     pub(crate) mirrors: Arc<Mirrors>,
+    pub(crate) schema_registry: Arc<Registry>,
     pub(crate) gauges: Arc<StoreGauges>,
     pub(crate) kafka: KafkaMetrics,
 }
@@ -224,6 +226,7 @@ pub(crate) fn pyramid_child(
         sources_dir: arguments.mirror_sources_dir,
         memory_bytes: arguments.mirror_memory_bytes,
     });
+    let schema_registry = Registry::new(shen.clone(), Arc::clone(&node.clock));
     let system = SystemSchema::new(SystemSources {
         shen: shen.for_all_nodes(),
         pharaoh: pharaoh.clone(),
@@ -280,6 +283,7 @@ pub(crate) fn pyramid_child(
     // They come last, so that their failures close no connection.
     children.push(column_files.child());
     children.extend(backups.as_ref().map(Backups::child));
+    children.push(schema_registry.child());
     children.push(mirrors.child());
     let intensity =
         RestartIntensity { restarts_max: children.len() as u32, period: RESTART_PERIOD };
@@ -296,6 +300,7 @@ pub(crate) fn pyramid_child(
             programs,
             backups,
             mirrors,
+            schema_registry,
             gauges,
             kafka,
         },

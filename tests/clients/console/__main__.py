@@ -11,6 +11,7 @@ from . import (
     mirrors,
     monitoring,
     pages,
+    schemas,
     tour,
 )
 
@@ -21,6 +22,7 @@ SCENARIOS = {
     "logins": logins.users_see_what_they_may,
     "access": access.changes_reach_the_node,
     "mirrors": mirrors.the_view_shows_progress_and_errors,
+    "schemas": schemas.subjects_and_values_are_shown,
     "backups": backups.the_view_shows_points_and_errors,
     "pages": pages.pages_have_each_record_once,
     "monitoring": monitoring.dashboard_and_alerts_use_real_metrics,

@@ -38,6 +38,7 @@ VIEWS = [
     "coordination",
     "backups",
     "mirrors",
+    "schemas",
 ]
 DESK = """
 (defactor clerk [count] :durable true

@@ -37,6 +37,8 @@ PROGRAM = """
 (defn report [] 1)
 """
 PROBES = {"/livez", "/readyz", "/startupz"}
+# These routes of the registry name no subject. Their lists are filtered.
+OF_THE_REGISTRY = {"", "/contexts", "/schemas", "/schemas/types", "/subjects", "/config", "/mode"}
 # The files of the console need no login. No file is called "target".
 CONSOLE = {"/": 200, "/console/{file}": 404}
 FOR_ANY_LOGIN = {"/v1/ids", "/v1/login", "/v1/tokens", "/v1/transactions", "/v1/sql"}
@@ -80,6 +82,8 @@ def plant(cluster: Cluster, name: str) -> None:
     cluster.run("produce", name, "--key-separator=:", stdin=f"{name}:secret value")
     cluster.run("group", "reset", name, f"--log={name}", "--to-earliest")
     cluster.run("counter", "create", name)
+    Path("int.avsc").write_text(json.dumps({"type": "int", "doc": name}))
+    cluster.run("schema", "add", name, "int.avsc")
     cluster.run("lease", "acquire", name, "--ttl=10m")
     cluster.add_user(name, f"--consume --log {name}")
     cluster.run("grant", name, "--produce", f"--log={name}", f"--transactional-id={name}")
@@ -113,6 +117,7 @@ def state(cluster: Cluster) -> list[Any]:
         "SELECT kind, key, state FROM sys.durable_actors",
         "SELECT program FROM sys.triggers WHERE state = 'paused'",
         "SELECT name FROM sys.nodes",
+        "SELECT subject, version, deleted FROM sys.schemas",
     ]
     paths = ["/v1/users", "/v1/rules", "/v1/quotas", "/v1/revocations", "/v1/cluster/settings"]
     lease = cluster.get("/v1/leases/target")["fence"]
@@ -131,6 +136,8 @@ def routes() -> list[tuple[str, str]]:
 def body_for(method: str, route: str, name: str) -> object:
     if route == "/v1/logs/{name}" and method == "PATCH":
         return {"settings": {"retention.ms": "1"}}
+    if route.startswith("/registry") and method != "GET":
+        return {"schema": '"long"'} if method == "POST" else {"compatibility": "NONE"}
     bodies = {
         "/v1/logs": {"name": name},
         "/v1/counters": {"name": name, "mode": "exact"},
@@ -149,7 +156,8 @@ def body_for(method: str, route: str, name: str) -> object:
 def try_routes(cluster: Cluster, host: str) -> None:
     def answer(login: str, method: str, route: str, name: str) -> tuple[int, str]:
         actor = "*" if method == "GET" and route in LISTS else f"{name}/till"
-        path = re.sub(r"\{.*?\}", name, route.replace("{*name}", actor))
+        path = re.sub(r"\{(version|id)\}", "1", route.replace("{*name}", actor))
+        path = re.sub(r"\{.*?\}", name, path.replace("{guid}", "0" * 32))
         response = cluster.open(login, method, path, body_for(method, route, name), host)
         text = response.read().decode()
         assert "secret" not in text, (method, path, text)
@@ -171,6 +179,8 @@ def try_routes(cluster: Cluster, host: str) -> None:
             continue
         if route in PROBES | FOR_ANY_LOGIN or route.startswith("/v1/timestamps/"):
             assert status not in (401, 403), (what, text)
+        elif method == "GET" and route.removeprefix("/registry") in OF_THE_REGISTRY:
+            assert status == 200 and "NAME" not in text, (what, text)
         elif method == "GET" and route in LISTS:
             assert status == 200 and not any(json.loads(text).values()), (what, text)
         else:

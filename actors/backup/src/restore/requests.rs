@@ -7,7 +7,8 @@ use pyralog_directory::{
     BackupCommand, Directory, FeatureLevel, LogEntry, RestoreSource, RestoreStage, ScramMechanism,
 };
 use pyralog_model::{
-    ApiError, ClusterId, ErrorCode, LogName, LogNumber, LogSettings, ResourceType,
+    ApiError, ClusterId, ErrorCode, LogName, LogNumber, LogSettings, RegistryOwner, ResourceType,
+    SCHEMAS_LOG,
 };
 use pyralog_shen::UploadOrder;
 use pyralog_tier::{BackupCatalog, RestorePoint, RestoreTarget};
@@ -30,6 +31,8 @@ pub struct RestoreLog {
     pub is_deleted: bool,
     /// Takes no restore point, although the log can then end within a transaction.
     pub is_newest: bool,
+    /// Goes on although the ids of schemas in the other cluster mean other schemas here.
+    pub accepts_other_schemas: bool,
 }
 
 /// A restore of a log that has begun.
@@ -47,7 +50,15 @@ impl Backups {
     /// # Errors
     /// `log-not-found`, `log-exists`; the errors of the bucket and of the creation of a log.
     pub async fn restore_log(&self, request: RestoreLog) -> Result<BegunLogRestore, ApiError> {
-        let RestoreLog { name, new_name, cluster, until_ms, is_deleted, is_newest } = request;
+        let RestoreLog {
+            name,
+            new_name,
+            cluster,
+            until_ms,
+            is_deleted,
+            is_newest,
+            accepts_other_schemas,
+        } = request;
         if name.is_internal() || new_name.is_internal() {
             return Err(ApiError::new(
                 ErrorCode::LogNameInvalid,
@@ -89,6 +100,12 @@ impl Backups {
             };
         }
         let mut warnings = Vec::from_iter(check_is_backed_up(entry, &catalog)?);
+        if !directory.continues_cluster(cluster)
+            && !accepts_other_schemas
+            && name.as_str() != SCHEMAS_LOG
+        {
+            warnings.extend(self.compare_schemas(cluster, &catalog).await?);
+        }
         warnings.extend(lost_denial(&directory, name.as_str(), new_name.as_str()));
         let horizon_ms = self
             .clock
@@ -128,6 +145,9 @@ impl Backups {
             warnings.extend(self.enable_origins().await?);
         }
         let mut entry = LogEntry { name: new_name, ..entry.clone() };
+        if entry.name.as_str() != SCHEMAS_LOG {
+            entry.settings.set_registry_owner(RegistryOwner::Clients);
+        }
         // Compaction may be the mistake that the restore is to undo.
         let policy = until_ms.map(|_| "cleanup.policy");
         for key in ["retention.ms", "retention.bytes"].into_iter().chain(policy) {

@@ -19,6 +19,7 @@ import { Overview } from "./overview/view";
 import { Empty } from "./parts/states";
 import { ProgramList } from "./programs/list";
 import { ProgramView } from "./programs/program";
+import { SubjectList, SubjectView } from "./schemas/view";
 import { SqlView } from "./sql/view";
 import { visible } from "./text/format";
 
@@ -28,6 +29,7 @@ const SECTIONS = [
   ["", "Overview", "M2 10h4l2.5-6 3 12 2.5-6h4"],
   ["logs", "Logs", "M3 5h14M3 10h14M3 15h8"],
   ["sql", "SQL", "M3 5l5 5-5 5M10 15h7"],
+  ["schemas", "Schemas", "M7 3Q5 3 5 6v2l-2 2 2 2v2q0 3 2 3M13 3q2 0 2 3v2l2 2-2 2v2q0 3-2 3"],
   ["groups", "Groups", "M2 10h16M6 10l5-6h7M6 10l5 6h7"],
   ["actors", "Actors", "M8 3h4v4H8zM2 13h4v4H2zM14 13h4v4h-4zM10 7v3M4 13v-3h12v3"],
   ["programs", "Programs", "M6 3q-6 7 0 14M14 3q6 7 0 14M8 6l4 8M10 10l-2 4"],
@@ -66,6 +68,8 @@ function View({ path: [section = "", name, tab], user }: { path: string[]; user:
       return <CoordinationView />;
     case "backups":
       return <BackupView />;
+    case "schemas":
+      return name ? <SubjectView key={name} subject={name} version={tab} /> : <SubjectList />;
     case "mirrors":
       return <MirrorView />;
     case "access":

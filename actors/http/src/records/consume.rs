@@ -3,6 +3,7 @@
 //! The partitions take turns. Only one slice of a partition is in memory at a time: the next one is
 //! read after the client has received it.
 
+use super::decoder::{RecordDecoder, document_of};
 use super::read_query::{PartitionCursor, ReadEnd, ReadQuery, open_cursors};
 use super::{NDJSON, json_line};
 use crate::context::{LogContext, WithLogs};
@@ -19,12 +20,14 @@ use futures::stream::{self, StreamExt};
 use pyralog_access::QuotaKind;
 use pyralog_api::{ConsumedRecord, Decimal, JsonBytes, JsonHeader};
 use pyralog_model::{ErrorCode, Offset, Record};
-use pyralog_shen::{LogMetadata, VisibleRecord};
+use pyralog_shen::LogMetadata;
 use std::convert::Infallible;
 use std::sync::Arc;
 
 /// The most bytes that one read of a partition returns, unless its first batch is larger.
 const SLICE_BYTES: usize = 512 * 1024;
+/// Decoded values can be much longer than their slice.
+const LINES_BYTES_MAX: usize = 16 << 20;
 
 pub async fn consume(
     WithLogs(context): WithLogs,
@@ -40,6 +43,7 @@ pub async fn consume(
         next_partition: 0,
         records_left: query.limit.unwrap_or(u64::MAX),
         failed: false,
+        decodes: query.decode,
     };
     let chunks = stream::unfold(consuming, |mut consuming| async {
         let chunk = consuming.next_chunk().await?;
@@ -57,6 +61,7 @@ struct ConsumeStream {
     next_partition: usize,
     records_left: u64,
     failed: bool,
+    decodes: bool,
 }
 
 impl ConsumeStream {
@@ -133,11 +138,12 @@ impl ConsumeStream {
             reader = reader.until(end);
         }
         let mut lines = BytesMut::new();
+        let mut decoder = RecordDecoder::new(&self.context.shen, cursor.id, self.decodes).await?;
         while self.records_left > 0
-            && let Some(VisibleRecord { offset, scarab_id, record }) = reader.next_record()?
+            && lines.len() < LINES_BYTES_MAX
+            && let Some(visible) = reader.next_record()?
         {
-            let id = scarab_id.map(|id| Decimal(id.0));
-            let record = consumed_record(cursor.id.partition.0, offset, id, &record);
+            let record = document_of(decoder.as_mut(), cursor.id, visible, |_| {});
             lines.extend_from_slice(&json_line(&record));
             self.records_left -= 1;
         }
@@ -165,5 +171,7 @@ pub(super) fn consumed_record(
         key: json_bytes(&record.key),
         value: json_bytes(&record.value),
         headers: headers.collect(),
+        decoded: false,
+        decode_error: None,
     }
 }

@@ -33,6 +33,9 @@ pub struct PageQuery {
     /// The page has the last records between the bounds, the newest first.
     #[serde(default)]
     newest: bool,
+    /// Gives the values that name a schema as JSON.
+    #[serde(default)]
+    decode: bool,
 }
 
 pub async fn page(
@@ -52,7 +55,12 @@ pub async fn page(
             start = start.max(offset_at_time(&context.shen, ids[at], time).await?.unwrap_or(last));
         }
         let end = before[at].unwrap_or(last).clamp(first, last);
-        sources.push(PageSource::new(ids[at], start.clamp(first, end)..end, query.newest));
+        sources.push(PageSource::new(
+            ids[at],
+            start.clamp(first, end)..end,
+            query.newest,
+            query.decode,
+        ));
         stored.push(first..last);
         offsets_pending += watermarks.high.0.saturating_sub(last);
     }

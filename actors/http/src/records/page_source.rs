@@ -1,10 +1,10 @@
 //! Reads the records of one partition for a page, forwards or backwards.
 
-use super::consume::consumed_record;
+use super::decoder::{RecordDecoder, document_of};
 use bytes::Bytes;
-use pyralog_api::{ConsumedRecord, Decimal};
+use pyralog_api::ConsumedRecord;
 use pyralog_model::{ApiError, Offset, PartitionId};
-use pyralog_shen::{Shen, VisibleRecord};
+use pyralog_shen::Shen;
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -15,6 +15,7 @@ const SLICE_BYTES: usize = 32 << 10;
 pub struct PageSource {
     id: PartitionId,
     is_backward: bool,
+    decodes: bool,
     wanted: Range<u64>,
     unread: Range<u64>,
     /// Records that are read and not taken, in the order of the page.
@@ -22,8 +23,20 @@ pub struct PageSource {
 }
 
 impl PageSource {
-    pub fn new(id: PartitionId, wanted: Range<u64>, is_backward: bool) -> PageSource {
-        PageSource { id, is_backward, unread: wanted.clone(), wanted, waiting: VecDeque::new() }
+    pub fn new(
+        id: PartitionId,
+        wanted: Range<u64>,
+        is_backward: bool,
+        decodes: bool,
+    ) -> PageSource {
+        PageSource {
+            id,
+            is_backward,
+            decodes,
+            unread: wanted.clone(),
+            wanted,
+            waiting: VecDeque::new(),
+        }
     }
 
     /// The source with the lowest rank has the next record of the page. `None` if no record waits.
@@ -51,12 +64,13 @@ impl PageSource {
         let mut width = count as u64;
         while self.waiting.is_empty() && !self.unread.is_empty() && count > 0 {
             if !self.is_backward {
-                self.waiting = read(shen, self.id, &mut self.unread, count).await?.into();
+                self.waiting =
+                    read(shen, self.id, &mut self.unread, count, self.decodes).await?.into();
                 continue;
             }
             let start = self.unread.end.saturating_sub(width).max(self.unread.start);
             let mut window = start..self.unread.end;
-            let found = read(shen, self.id, &mut window, count).await?;
+            let found = read(shen, self.id, &mut window, count, self.decodes).await?;
             if window.is_empty() {
                 self.waiting = found.into_iter().rev().collect();
                 (self.unread.end, width) = (start, width.saturating_mul(2));
@@ -74,23 +88,21 @@ async fn read(
     id: PartitionId,
     range: &mut Range<u64>,
     count: usize,
+    decodes: bool,
 ) -> Result<Vec<ConsumedRecord>, ApiError> {
     let mut records = Vec::new();
     while records.len() < count && !range.is_empty() {
         let reader =
             shen.records().reader_of_committed(id, Offset(range.start), SLICE_BYTES).await?;
         let mut reader = reader.until(Offset(range.end));
+        let mut decoder = RecordDecoder::new(shen, id, decodes).await?;
         while records.len() < count
-            && let Some(VisibleRecord { offset, scarab_id, mut record }) = reader.next_record()?
+            && let Some(visible) = reader.next_record()?
         {
-            record.key.iter_mut().chain(&mut record.value).for_each(shorten);
-            record.headers.clear();
-            records.push(consumed_record(
-                id.partition.0,
-                offset,
-                scarab_id.map(|id| Decimal(id.0)),
-                &record,
-            ));
+            records.push(document_of(decoder.as_mut(), id, visible, |record| {
+                record.key.iter_mut().chain(&mut record.value).for_each(shorten);
+                record.headers.clear();
+            }));
         }
         range.start = reader.position().0.min(range.end);
     }

@@ -28,6 +28,9 @@ pub struct ReadQuery {
     until_end: bool,
     /// The most records to send.
     pub limit: Option<u64>,
+    /// Gives the values that name a schema as JSON.
+    #[serde(default)]
+    pub decode: bool,
 }
 
 /// Partitions whose first offsets are looked up at the same time.

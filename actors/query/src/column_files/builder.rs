@@ -74,7 +74,7 @@ impl PeriodicJob for FileBuilder {
         if !self.partitions.is_empty()
             && self.schemas_read_at.elapsed() >= self.files.settings.delay
         {
-            self.files.registry.catch_up(&self.files.shen.for_all_nodes()).await;
+            _ = self.files.shen.schemas().catch_up().await;
             self.schemas_read_at = Instant::now();
         }
         self.pause = match logs.is_empty() {

@@ -64,7 +64,7 @@ impl CutBuilder {
         let tails: Vec<_> = tails.collect::<Result<_, _>>()?;
 
         let (folder, mut built) = (&node.connected_folder(log.number).await?, Vec::new());
-        node.registry.catch_up(shen).await;
+        _ = node.shen.schemas().catch_up().await;
         for (at, (id, tail)) in ids.into_iter().zip(tails).enumerate() {
             let Watermarks { log_start, high, epoch, .. } = views[at].watermarks;
             let fingerprint = *fingerprint;

@@ -69,7 +69,7 @@ impl FileEncoder<'_> {
             (planned.offsets, self);
         let (projection, counters) =
             (stored_columns(schema), Arc::<AtomicQueryCounters>::default());
-        let registry = self.node.registry.schemas().recording();
+        let registry = self.node.shen.schemas().known().recording();
         let scan = ScanContext {
             join_keys: Arc::default(),
             nodes: Vec::new(),

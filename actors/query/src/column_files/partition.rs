@@ -310,7 +310,7 @@ impl PartitionFiles {
             let message = format!("the disk has less than {} MiB free", FREE_BYTES_MIN >> 20);
             return Err(ApiError::new(ErrorCode::Unavailable, message));
         }
-        self.node.registry.catch_up(&self.node.shen.for_all_nodes()).await;
+        _ = self.node.shen.schemas().catch_up().await;
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! Finds the files whose Avro values would give other rows now, because schemas were registered, and
+//! Finds the files whose values would give other rows now, because schemas were registered, and
 //! the files of a table that other engines would misread.
 
 use super::requests::read_footer;
@@ -23,7 +23,11 @@ impl FileSchemas {
         id: PartitionId,
         files: &[ColumnFile],
     ) -> Vec<ColumnFileName> {
-        let registry = node.registry.schemas().for_log(log.name.as_str(), log.schema.as_ref());
+        let registry = node.shen.schemas().known().for_log(
+            log.name.as_str(),
+            &log.settings,
+            log.schema.as_ref(),
+        );
         let (is_table, mut misread) = (log.settings.is_iceberg_table(), Vec::new());
         if !registry.is_current() && !is_table {
             return Vec::new();

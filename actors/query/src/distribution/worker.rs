@@ -148,7 +148,7 @@ impl TaskRequest {
         )?;
         let _running = GaugeGuard::new(&engine.counters.tasks_running);
         let plan = with_time_slices(codec.decode(&self.stage)?)?;
-        engine.sources.registry.catch_up(&engine.sources.shen).await;
+        _ = engine.sources.shen.schemas().catch_up().await;
         let mut batches = plan.execute(self.group, Arc::clone(&codec.context))?;
         while let Some(rows) = batches.try_next().await? {
             if rows.num_rows() > 0 {

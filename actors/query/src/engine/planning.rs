@@ -132,7 +132,7 @@ pub(super) async fn plan(
     let plan = physical_plan(state, optimized).await.map_err(failed)?;
     session.function_memory.finish_planning();
     if session.snapshot.reads_values() {
-        inner.sources.registry.catch_up(&inner.sources.shen).await;
+        _ = inner.sources.shen.schemas().catch_up().await;
     }
     let columns = column_names::with_names(plan.schema(), names);
     let execution = QueryExecution { plan, context: state.task_ctx(), snapshot: session.snapshot };

@@ -100,7 +100,7 @@ impl EngineContext {
         warnings: &QueryWarnings,
     ) -> Result<(Arc<TaskContext>, Arc<FunctionMemory>)> {
         let mut session = self.session_in(environment(memory)?).build();
-        functions::collect_warnings(&mut session, &self.sources.registry.schemas(), warnings);
+        functions::collect_warnings(&mut session, &self.sources.shen.schemas().known(), warnings);
         session.config_mut().set_extension(Arc::new(Deadline::after(self.settings.time_max, None)));
         let function_memory = functions::guard(&mut session);
         function_memory.finish_planning();

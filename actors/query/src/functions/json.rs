@@ -75,7 +75,7 @@ impl ExprPlanner for JsonOperators {
             {
                 call.args
             }
-            // `_value::json` must stay bytes, because they may be Avro.
+            // `_value::json` must stay bytes, because they may be Avro or Protobuf.
             Expr::Cast(cast) if cast.expr.get_type(schema)?.is_binary() => vec![*cast.expr],
             document => vec![document],
         };
@@ -98,7 +98,7 @@ impl JsonFunction {
         let mut reader = ValueReader::new(self.registry.clone());
         let (mut documents, mut unreadable) = (StringBuilder::new(), Tally::default());
         for value in values.as_binary::<i32>() {
-            let value = value.map(|value| reader.read(value)).transpose().map_err(external)?;
+            let value = value.map(|value| reader.read(value, &[])).transpose().map_err(external)?;
             let json = value.and_then(|value| value.json());
             if let (Some(value), None) = (value, json) {
                 unreadable.add_document(value);

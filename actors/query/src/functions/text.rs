@@ -60,7 +60,7 @@ pub(super) fn json_text(registry: SchemaRegistry, warnings: QueryWarnings) -> Ar
         let (mut texts, mut unreadable) = (StringBuilder::new(), Tally::default());
         let mut reader = ValueReader::new(registry.clone());
         for (value, name) in values.as_binary::<i32>().iter().zip(names.as_string::<i32>()) {
-            let value = value.map(|value| reader.read(value)).transpose().map_err(external)?;
+            let value = value.map(|value| reader.read(value, &[])).transpose().map_err(external)?;
             let field = value.zip(name).and_then(|(value, name)| {
                 json_field(value.bytes, name).unwrap_or_else(|| {
                     unreadable.add_document(value);

@@ -108,7 +108,7 @@ impl PartitionScanExec {
             } else {
                 scan.hidden
             },
-            registry: sources.registry.schemas(),
+            registry: sources.shen.schemas().known(),
             files: files.map(|source| Arc::new(FileSource { filter, ..source })),
             nodes: scan.nodes,
             counters: Arc::clone(&engine.counters),

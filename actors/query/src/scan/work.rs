@@ -49,9 +49,9 @@ pub(crate) struct ScanContext {
 }
 
 impl ScanContext {
-    /// The Avro schemas, resolved for the columns of this log.
+    /// The schemas of the registry, resolved for the columns of this log.
     pub(super) fn registry_for_log(&self) -> SchemaRegistry {
-        self.registry.for_log(self.log.name.as_str(), self.log.schema.as_ref())
+        self.registry.for_log(self.log.name.as_str(), &self.log.settings, self.log.schema.as_ref())
     }
 }
 

@@ -56,7 +56,9 @@ impl Administration {
     ) -> BoxFuture<'_, Result<Arc<LogMetadata>, ApiError>> {
         Box::pin(async move {
             let CreateLog { name, schema, validate_only, .. } = create;
-            check_changeable(&name, false)?;
+            if name.is_internal() {
+                check_changeable(&self.view, &name, false)?;
+            }
             self.check_name_is_free(name.as_str())?;
             if !self.for_cluster && self.view.directory().check_not_mirrored(&name).is_err() {
                 let message =
@@ -138,7 +140,9 @@ impl Administration {
         schema: Option<Schema>,
     ) -> BoxFuture<'_, Result<Arc<LogMetadata>, ApiError>> {
         Box::pin(async move {
-            if !name.is_internal() {
+            if !name.is_internal()
+                && settings.registry_owner() != pyralog_model::RegistryOwner::Pyralog
+            {
                 let message = format!("'{name}' is not one of the names of internal logs");
                 return Err(ApiError::new(ErrorCode::LogNameInvalid, message));
             }

@@ -4,7 +4,9 @@ use super::Administration;
 use super::logs::{MinimumOrigin, apply_on_trial};
 use futures::future::BoxFuture;
 use pyralog_directory::{Directory, DirectoryCommand};
-use pyralog_model::{ApiError, ErrorCode, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS, Schema};
+use pyralog_model::{
+    ApiError, ErrorCode, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS, RegistryOwner, Schema,
+};
 
 /// A key and its new value. `None` restores the node's default.
 type Change = (String, Option<String>);
@@ -54,6 +56,31 @@ impl Administration {
         let mut settings = log.settings.clone();
         settings.set_first_shards(settings.first_shards().unwrap_or(log.partitions));
         self.propose(DirectoryCommand::AlterLog { number, settings }).await.map(drop)
+    }
+
+    /// Stores who writes to the log `_schemas`. Pyralog's registry keeps all records, and others need compaction.
+    ///
+    /// # Errors
+    /// `not-supported` if a node prevents the feature level; the Obelisks cannot be reached.
+    pub async fn set_registry_owner(
+        &self,
+        number: LogNumber,
+        owner: RegistryOwner,
+    ) -> Result<(), ApiError> {
+        let _one_at_a_time = self.altering.lock().await;
+        let mut settings = self.view.log_by_number(number)?.settings.clone();
+        let changes: &[_] = match (settings.registry_owner(), owner) {
+            (_, RegistryOwner::Pyralog) => {
+                &[("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")]
+            }
+            (RegistryOwner::Pyralog, _) => &[("cleanup.policy", "compact")],
+            _ => &[],
+        };
+        settings.set_registry_owner(owner);
+        let changes = Vec::from_iter(
+            changes.iter().map(|(key, value)| (key.to_string(), Some(value.to_string()))),
+        );
+        self.change_settings(number, settings, &changes, false).await.map(drop)
     }
 
     async fn change_settings(

@@ -94,7 +94,7 @@ impl Records {
         batches: Vec<(BatchHeader, Bytes)>,
     ) -> Result<PendingAppend, ApiError> {
         let log = self.view.log_by_number(partition.log)?;
-        check_changeable(&log.name, self.for_cluster)?;
+        check_changeable(&self.view, &log.name, self.for_cluster)?;
         let is_internal = log.name.is_internal();
         let peers = self.view.peers().ok_or_else(|| ApiError::unavailable("the other node"))?;
         let admitted = peers.admit(batches.iter().map(|(_, batch)| batch.len()).sum()).await?;
@@ -171,6 +171,15 @@ impl Records {
         batches: Vec<(BatchHeader, Bytes)>,
         consent: Option<TransactionId>,
     ) -> Result<PendingAppend, ApiError> {
+        let directory = self.view.hub.directory();
+        if directory
+            .log_by_number(served.log.id().log)
+            .is_some_and(|log| log.settings.requires_schemas())
+        {
+            let log = self.view.log_by_number(served.log.id().log)?;
+            Box::pin(crate::SchemaLog::new(self).check_batches(&log, &batches)).await?;
+        }
+        drop(directory);
         let in_transaction = batches.iter().find(|(header, _)| header.is_transactional());
         self.admit_after_recovery(served, in_transaction.map(|(it, _)| it.producer_id)).await?;
         if !self.has_append_time(served.log.id()) {
@@ -184,7 +193,7 @@ impl Records {
 
     fn writable(&self, served: Arc<ServedPartition>) -> Result<Arc<ServedPartition>, ApiError> {
         self.view.hub.directory().check_not_mirrored(&served.log_name)?;
-        check_changeable(&served.log_name, self.for_cluster).map(|()| served)
+        check_changeable(&self.view, &served.log_name, self.for_cluster).map(|()| served)
     }
 
     /// By the directory, which the partition follows a moment later.

@@ -165,6 +165,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("http_addr", ValueKind::Address, "127.0.0.1:8080", "Listen address for HTTP: health checks, metrics and the /v1 API."),
     pyramid("http_hosts", ValueKind::Hosts, "", "Public host names under which HTTP clients and web pages may use the /v1 API. Addresses and private names are always allowed."),
     pyramid("sql_addr", ValueKind::Address, "127.0.0.1:5433", "Listen address for PostgreSQL clients. If the default port is taken, the node logs a warning and runs without it."),
+    pyramid("registry_addr", ValueKind::Address, "", "Further listen address for the schema registry, without the prefix `/registry`. Not set: only `http_addr` has the registry."),
     pyramid("link_addr", ValueKind::Address, "127.0.0.1:9093", "Listen address for other nodes."),
     pyramid("advertised_host", ValueKind::Host, "", "Host under which other nodes reach this node. They also give it to clients, unless `advertised_addr` is set. Not set: the host of each listen address, or the name of this machine for 0.0.0.0."),
     pyramid("advertised_addr", ValueKind::Address, "", "Address that Kafka clients are told to connect to. Not set: the address they used for their first connection."),

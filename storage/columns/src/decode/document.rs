@@ -8,12 +8,12 @@
 mod plain;
 
 use super::field::{FieldBuilder, FieldFit};
-use super::framing::unframed;
 use super::layout::{DocumentLayout, FieldName};
 use crate::ReadValue;
 use crate::warnings::{QueryWarnings, Tally, WarningSubject};
 use arrow::array::ArrayRef;
 use pyralog_model::SchemaColumn;
+use pyralog_schemas::unframed;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use std::fmt;

@@ -1,14 +1,14 @@
 //! The name of a column file says what it has. So a listing of a folder or a bucket needs no index.
 
 use crc_fast::{CrcAlgorithm, checksum};
-use pyralog_model::{LeaderEpoch, LogNumber, Schema};
+use pyralog_model::{LeaderEpoch, LogNumber, LogSettings, Schema};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Raise it when the format changes, or when a value is decoded in another way.
 const VERSION: u32 = 1;
-/// Like `VERSION`, for a change that concerns only Avro values.
-const AVRO_VERSION: u32 = 2;
+/// Like `VERSION`, for a change that concerns only the values with a schema in the registry.
+const REGISTRY_VERSION: u32 = 3;
 
 /// The name of a column file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -29,9 +29,19 @@ pub struct ColumnFileName {
     pub is_full: bool,
 }
 
-/// Identifies all that decides the rows of some records. `registry` is the log with the Avro schemas.
-pub fn columns_fingerprint(schema: &Schema, registry: Option<LogNumber>) -> u64 {
-    let registry = registry.map_or("0".to_owned(), |log| format!("{}.{AVRO_VERSION}", log.0));
+/// Identifies all that decides the rows of some records. `registry` is the log `_schemas`.
+pub fn columns_fingerprint(
+    schema: &Schema,
+    settings: &LogSettings,
+    registry: Option<LogNumber>,
+) -> u64 {
+    let mut registry =
+        registry.map_or("0".to_owned(), |log| format!("{}.{REGISTRY_VERSION}", log.0));
+    registry.extend(
+        settings
+            .schema_id()
+            .map(|id| format!(".{id}.{}", settings.schema_message().unwrap_or_default())),
+    );
     let text = format!("{VERSION} {registry} {schema}");
     checksum(CrcAlgorithm::Crc64Nvme, text.as_bytes())
 }

@@ -1,6 +1,6 @@
 //! Writes the Avro container files of Iceberg, with one block and without compression.
 
-use crate::avro::encoding::{put_bytes, put_long};
+use pyralog_schemas::avro_encoding::{put_bytes, put_long};
 use serde_json::{Value, json};
 
 /// The Avro type of a record. Each field has an id, a name and a type.

@@ -125,6 +125,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
             kafka_settings: KafkaSettings { auto_create_logs: false, ..KafkaSettings::default() },
         }),
         http_listener: sockets.http.clone(),
+        registry_listener: None,
         readiness,
         debug_faults: false,
     };

@@ -15,6 +15,7 @@ const OPERATIONS = {
   cluster: ["describe", "create", "alter", "describe-configs", "alter-configs", "all"],
   counter: ["describe", "write", "create", "alter", "all"],
   lease: ["describe", "write", "all"],
+  subject: ["describe", "read", "write", "delete", "alter-configs", "all"],
   actor: ["describe", "read", "write", "all"],
   program: ["describe", "read", "write", "alter", "delete", "all"],
   service: ["write", "all"],

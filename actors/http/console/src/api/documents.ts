@@ -104,6 +104,8 @@ export interface LogRecord {
   key: Bytes;
   value: Bytes;
   headers?: { key: string; value: Bytes }[];
+  decoded?: boolean;
+  decode_error?: string;
 }
 
 export interface RecordPage {

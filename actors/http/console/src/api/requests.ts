@@ -48,7 +48,7 @@ async function send(
   if (/\/(\.|%2e){1,2}([/?]|$)/i.test(address))
     throw new ApiError("invalid-name", "a browser cannot ask for the names . and ..; use the command line");
   const login = authorization ?? (token.get() && `Bearer ${token.get()}`);
-  const response = await fetch(`v1/${address}`, {
+  const response = await fetch(address.startsWith("registry/") ? address : `v1/${address}`, {
     method: method ?? (body === undefined ? "GET" : "POST"),
     headers: login ? { authorization: login } : {},
     body: JSON.stringify(body),
@@ -58,11 +58,12 @@ async function send(
   if (response.ok) return response;
   if ([414, 431].includes(response.status))
     throw new ApiError("invalid-name", "the key or name is too long for an address; use SQL");
-  const { error } = await response.json().catch(() => ({}));
+  // The schema registry has the errors of another API.
+  const { error, error_code, message } = await response.json().catch(() => ({}));
   if (response.status === 401 && !authorization) dispatchEvent(new Event(LOGIN_REFUSED));
   throw new ApiError(
-    error?.code ?? "invalid-response",
-    error?.message ?? `the response has the status ${response.status}`,
+    error?.code ?? String(error_code ?? "invalid-response"),
+    error?.message ?? message ?? `the response has the status ${response.status}`,
   );
 }
 

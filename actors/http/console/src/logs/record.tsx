@@ -48,6 +48,8 @@ function RecordDetails({
   key,
   value,
   headers = [],
+  decoded,
+  decode_error,
 }: LogRecord): VNode {
   return (
     <>
@@ -57,13 +59,14 @@ function RecordDetails({
           Offset: offset,
           "Time (UTC)": time(timestamp),
           "Scarab id": scarab_id,
+          "Not decoded": decode_error && visible(decode_error),
         }}
       />
       {key !== null && <ValueCard title="Key" value={key} />}
       {value === null ? (
         <Empty text="This record is a tombstone. It has no value." />
       ) : (
-        <ValueCard title="Value" value={value} />
+        <ValueCard title={decoded ? "Value, decoded with its schema" : "Value"} value={value} />
       )}
       {headers.length > 0 && (
         <Card title="Headers">
@@ -92,7 +95,7 @@ function RecordDetails({
 
 function LoadedRecord({ log, place }: { log: string; place: string }): VNode {
   const [partition = "", offset = ""] = place.split("-");
-  const address = path`logs/${log}/records?partition=${partition}&from=${offset}&limit=1&until_end=true`;
+  const address = path`logs/${log}/records?partition=${partition}&from=${offset}&limit=1&until_end=true&decode=true`;
   const found = usePolled(address, (signal) => requestLines<LogRecord>(address, { signal }), ONCE);
   return (
     <Loaded from={found}>

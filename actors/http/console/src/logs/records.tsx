@@ -88,7 +88,8 @@ export function Records({ log }: { log: LogSummary }): VNode {
   const [from, before, from_time] = ["from", "before", "from_time"].map(parameter);
   const isForward = Boolean(from || from_time);
   const address = (range: Parameters): string =>
-    path`logs/${log.name}/page` + queryString({ partitions, newest: String(!isForward), ...range });
+    path`logs/${log.name}/page` +
+    queryString({ partitions, newest: String(!isForward), decode: "true", ...range });
   const first = address({ from, before, from_time });
   const load = async (signal: AbortSignal, earlier?: RecordPage): Promise<RecordPage> => {
     if (!follows || !earlier) return request(first, { signal });

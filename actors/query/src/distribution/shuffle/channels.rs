@@ -83,7 +83,7 @@ async fn accept(
     let found = match nodes {
         Some(nodes) => {
             let memory = engine.remote_queries.admit(shuffle.query, engine)?;
-            engine.sources.registry.catch_up(&engine.sources.shen).await;
+            _ = engine.sources.shen.schemas().catch_up().await;
             (ShuffleSession::open(engine, shuffle, nodes, memory)?, true)
         }
         None => (while_running(&engine.remote_queries.shuffle(shuffle))?, false),

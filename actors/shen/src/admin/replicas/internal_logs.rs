@@ -90,7 +90,10 @@ fn short_partitions(
     was_small: bool,
 ) -> ShortPartitions {
     let mut short = ShortPartitions::new();
-    for log in directory.logs().filter(|log| log.name.is_internal()) {
+    for log in directory.logs().filter(|log| {
+        log.name.is_internal()
+            || log.settings.registry_owner() == pyralog_model::RegistryOwner::Pyralog
+    }) {
         for partition in 0..log.partitions {
             let id = PartitionId::new(log.number.0, partition);
             if let Some(placement) = directory.placement(id)

@@ -178,7 +178,11 @@ impl NodeSettings {
         let both = [("http_addr", &self.http_addr), (self.link_key(), &self.link_addr)];
         let named = self.pyramid.iter().flat_map(|pyramid| &pyramid.kafka_listeners);
         let named = named.map(|listener| ("kafka_listeners", &listener.listen_addr));
-        kafka.into_iter().chain(both).chain(named).collect()
+        let registry = self
+            .pyramid
+            .iter()
+            .filter_map(|pyramid| Some(("registry_addr", pyramid.registry_addr.as_ref()?)));
+        kafka.into_iter().chain(both).chain(named).chain(registry).collect()
     }
 }
 

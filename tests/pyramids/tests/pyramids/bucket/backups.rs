@@ -121,6 +121,7 @@ async fn restore(cluster: &Cluster, source: &PartitionModel, name: &str) -> Rc<P
             return running.map_or(Ok(log.number), |restore| Err(format!("{restore:?}")));
         }
         let request = RestoreLog {
+            accepts_other_schemas: false,
             name: source.log.parse().expect("a valid name"),
             new_name: new_name.clone(),
             cluster: None,

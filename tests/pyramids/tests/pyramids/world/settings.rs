@@ -130,6 +130,7 @@ pub fn node_arguments(
             started: clock.monotonic(),
         },
         http_listener: http,
+        registry_listener: None,
         readiness: watch::channel(Readiness::Starting).1,
         debug_faults: false,
         clock,

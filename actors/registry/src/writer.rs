@@ -1,0 +1,183 @@
+//! The only writer of the log `_schemas`.
+//!
+//! It keeps no state. For each order it takes the leadership, waits until no append is undecided, and reads the log to its
+//! end. Its append is stored only under that leadership. So each change is decided with all that was committed before it.
+
+use crate::orders::{OrderResult, QueuedOrder, WriterOrder, schemas_log};
+use crate::registry::{Registry, off_thread};
+use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
+use pyralog_bugs::ClusterBug;
+use pyralog_model::{ApiError, BatchBuilder, Durability, Offset, RegistryOwner};
+use pyralog_schemas::{
+    ChangeOutcome, RegistryChange, RegistryCode, RegistryError, RegistryRecord, RegistryState,
+};
+use pyralog_shen::{FencedAppendError, LedPartition};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedMutexGuard, mpsc};
+use tokio::time::timeout;
+
+const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
+/// More gaps between two epochs come from a restore, which can skip any number of them.
+const LOSSES_MAX: u32 = 100;
+
+pub(crate) struct WriterJob {
+    registry: Arc<Registry>,
+    queue: OwnedMutexGuard<mpsc::Receiver<QueuedOrder>>,
+    next: Option<QueuedOrder>,
+}
+
+impl PeriodicJob for WriterJob {
+    async fn run(&mut self, _: &Vitals) -> JobResult {
+        let Some((order, reply)) = self.next.take().filter(|(_, reply)| !reply.is_closed()) else {
+            return Ok(());
+        };
+        let result = self.carry_out(order).await;
+        let failure = result.clone().err().filter(|error| error.code == RegistryCode::Unavailable);
+        // The caller may have given up.
+        let _ = reply.send(result);
+        Ok(failure.map_or(Ok(()), Err)?)
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::UntilWoken
+    }
+
+    async fn woken(&mut self) {
+        self.next = self.queue.recv().await;
+    }
+}
+
+impl WriterJob {
+    pub(crate) async fn new(registry: Arc<Registry>) -> WriterJob {
+        WriterJob { queue: Arc::clone(&registry.queue).lock_owned().await, registry, next: None }
+    }
+
+    async fn carry_out(&self, order: WriterOrder) -> OrderResult {
+        let log = self
+            .registry
+            .log()
+            .partition(0)
+            .ok_or_else(|| ApiError::unavailable("the log _schemas"))?
+            .led()?;
+        match order {
+            WriterOrder::Change(change) => return self.change(&log, change).await,
+            WriterOrder::Adopt => self.adopt(&log).await?,
+            WriterOrder::Release => self.release(&log).await?,
+        }
+        Ok(ChangeOutcome::default())
+    }
+
+    async fn change(&self, log: &LedPartition, change: RegistryChange) -> OrderResult {
+        self.registry.check_is_owned()?;
+        let state = match ClusterBug::RegistryWriterIsUnfenced.is_planted() {
+            true => self.registry.known(),
+            false => self.state_after_losses(log).await?,
+        };
+        let plan = off_thread(move || state.plan(&change)).await?;
+        self.append(log, &plan.records).await.map(|()| plan.outcome)
+    }
+
+    /// Values and running producers may have ids that the log has lost. These ids must never get other schemas.
+    async fn state_after_losses(
+        &self,
+        log: &LedPartition,
+    ) -> Result<Arc<RegistryState>, RegistryError> {
+        let state = self.whole_state(log).await?;
+        let is_lost_with_cluster = log.watermarks()?.high == Offset::ZERO
+            && self.registry.shen.view().directory().cluster_restore().is_some();
+        let losses =
+            log.losses_since_last_record().max(is_lost_with_cluster.into()).min(LOSSES_MAX);
+        if losses == 0 || ClusterBug::RegistryReusesIds.is_planted() {
+            return Ok(state);
+        }
+        self.append(log, &[state.skip_ids(losses as u16)]).await?;
+        self.whole_state(log).await
+    }
+
+    async fn whole_state(&self, log: &LedPartition) -> Result<Arc<RegistryState>, RegistryError> {
+        let end = self.registry.shen.records().settled_end(log.leadership())?;
+        if end != Some(log.watermarks()?.stable) {
+            return Err(RegistryCode::Unavailable
+                .error("an earlier append to the log _schemas is not committed yet"));
+        }
+        self.registry.shen.schemas().catch_up().await?;
+        Ok(self.registry.known())
+    }
+
+    async fn append(
+        &self,
+        log: &LedPartition,
+        records: &[RegistryRecord],
+    ) -> Result<(), RegistryError> {
+        let (mut batch, now_ms) = (BatchBuilder::new(), self.registry.clock.wall().0);
+        for RegistryRecord { key, value } in records {
+            batch.push(now_ms, Some(key.as_bytes()), value.as_deref().map(str::as_bytes), &[]);
+        }
+        let Some(batch) = batch.finish() else { return Ok(()) };
+        let appended = timeout(APPEND_TIMEOUT, log.append(vec![batch])).await;
+        match appended.map_err(|_| {
+            RegistryCode::Unavailable.error("the copies of the log _schemas do not answer")
+        })? {
+            Ok(_) => self.registry.appended.notify_one(),
+            Err(FencedAppendError::Refused(error) | FencedAppendError::Unknown(error)) => {
+                return Err(error.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Closes the log to clients, checks all that they have written, and then takes the log or gives it back.
+    async fn adopt(&self, log: &LedPartition) -> Result<(), RegistryError> {
+        let (view, admin) = (self.registry.shen.view(), self.registry.shen.admin());
+        view.directory().check_not_mirrored(&schemas_log())?;
+        let settings = view.log_by_number(log.id().log)?.settings.clone();
+        if settings.registry_owner() == RegistryOwner::Pyralog {
+            return Ok(());
+        } else if settings.durability != Durability::Fsync || settings.is_tiered() {
+            return Err(not_adoptable(
+                "the log _schemas must have pyralog.durability=fsync, and must not be tiered",
+            ));
+        }
+        // This check spares the other registry an interruption.
+        if settings.registry_owner() == RegistryOwner::Clients {
+            check_adoptable(self.registry.current().await?).await?;
+        }
+        admin.set_registry_owner(log.id().log, RegistryOwner::Nobody).await?;
+        let state = self.whole_state(log).await?;
+        if let Err(error) = check_adoptable(Arc::clone(&state)).await {
+            admin.set_registry_owner(log.id().log, RegistryOwner::Clients).await?;
+            return Err(error);
+        }
+        // Compaction may have removed the greatest ids, and a mirror may have missed them.
+        self.append(
+            log,
+            &[state.skip_ids(1 + log.losses_since_last_record().min(LOSSES_MAX) as u16)],
+        )
+        .await?;
+        Ok(admin.set_registry_owner(log.id().log, RegistryOwner::Pyralog).await?)
+    }
+
+    async fn release(&self, log: &LedPartition) -> Result<(), RegistryError> {
+        if self.registry.owner() != Some(RegistryOwner::Clients) {
+            self.registry
+                .shen
+                .admin()
+                .set_registry_owner(log.id().log, RegistryOwner::Clients)
+                .await?;
+        }
+        Ok(())
+    }
+}
+
+async fn check_adoptable(state: Arc<RegistryState>) -> Result<(), RegistryError> {
+    off_thread(move || {
+        state.obstacle_to_adoption().map_or(Ok(()), |cause| Err(not_adoptable(&cause)))
+    })
+    .await
+}
+
+fn not_adoptable(cause: &str) -> RegistryError {
+    RegistryCode::NotPermitted
+        .error(format!("the registry cannot be adopted: {cause}. The other registry keeps its log"))
+}

@@ -1,0 +1,188 @@
+//! The rules of compatibility and equality. `tests/clients/schemas` compares those of Avro with Python's library.
+
+use super::*;
+use serde_json::{Value, json};
+
+fn parse(format: SchemaFormat, text: &str) -> Result<ParsedSchema, String> {
+    let source = SchemaSource { format, text, files: Vec::new() };
+    let parsed = ParsedSchema::parse(&source)?;
+    parsed.text_to_store(&source).map(|_| parsed)
+}
+
+/// An empty `cause` means that the reader can read the writer's values.
+#[track_caller]
+fn check(format: SchemaFormat, reader: &str, writer: &str, cause: &str) {
+    let (own, written) = (parse(format, reader).unwrap(), parse(format, writer).unwrap());
+    let found = own.obstacles_to_reading(&written).join("; ");
+    assert!(
+        found.contains(cause) && found.is_empty() == cause.is_empty(),
+        "{reader}\n{writer}\n{found}"
+    );
+    assert_eq!(own.obstacles_to_reading(&own), [""; 0], "{reader}");
+}
+
+fn record(fields: Value) -> Value {
+    json!({"type": "record", "name": "R", "fields": fields})
+}
+
+#[test]
+fn avro_follows_the_rules_of_resolution() {
+    let decimal =
+        |scale| json!({"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": scale});
+    let list = |kind| {
+        record(json!([{"name": "next", "type": ["null", "R"]}, {"name": "a", "type": kind}]))
+    };
+    for (reader, writer, cause) in [
+        (list("long"), list("int"), ""),
+        (list("int"), list("long"), "field 'a': the type long cannot be read as int"),
+        (
+            record(json!([{"name": "a", "type": ["null", "int"], "default": null}])),
+            record(json!([])),
+            "",
+        ),
+        (record(json!([{"name": "a", "type": ["null", "int"]}])), record(json!([])), "no default"),
+        (record(json!([{"name": "b", "aliases": ["a"], "type": "int"}])), list("int"), ""),
+        (json!("int"), json!(["null", "int"]), "null cannot be read"),
+        (
+            json!({"type": "enum", "name": "E", "symbols": ["A"]}),
+            json!({"type": "enum", "name": "E", "symbols": ["A", "B"]}),
+            "symbol 'B'",
+        ),
+        (decimal(2), decimal(3), "scale"),
+    ] {
+        check(SchemaFormat::Avro, &reader.to_string(), &writer.to_string(), cause);
+    }
+}
+
+#[test]
+fn protobuf_keeps_its_wire_format() {
+    for (reader, writer, cause) in [
+        (
+            "message M { optional uint64 b = 1; optional M c = 2; }",
+            "message M { optional int32 a = 1; optional bool d = 3; }",
+            "",
+        ),
+        ("message M { repeated bytes a = 1; }", "message M { optional string a = 1; }", ""),
+        (
+            "message M { oneof o { int32 a = 1; int32 n = 9; } }",
+            "message M { optional int32 a = 1; }",
+            "",
+        ),
+        (
+            "message M { optional sint32 a = 1; }",
+            "message M { optional int32 a = 1; }",
+            "field 'M.a': the type int32 cannot be read as sint32",
+        ),
+        ("message M { repeated int32 a = 1; }", "message M { optional int32 a = 1; }", "repeated"),
+        ("message M { required int32 a = 1; }", "message M { }", "the reader requires"),
+        ("message M { }", "message M { required int32 a = 1; }", "the writer requires"),
+        (
+            "message M { oneof o { int32 a = 1; int32 b = 2; } }",
+            "message M { optional int32 a = 1; optional int32 b = 2; }",
+            "both in a oneof",
+        ),
+        (
+            "message M { oneof o { int32 a = 1; } }",
+            "message M { oneof o { int32 a = 1; int32 b = 2; } }",
+            "oneof lacks",
+        ),
+        (
+            "message M { map<string, float> m = 1; }",
+            "message M { map<string, int32> m = 1; }",
+            "cannot be read as float",
+        ),
+        ("message M { }", "message M { message N { } }", "lacks the message 'M.N'"),
+        ("package a; message M { }", "package b; message M { }", "package"),
+    ] {
+        check(SchemaFormat::Protobuf, reader, writer, cause);
+    }
+}
+
+#[test]
+fn a_json_reader_accepts_all_that_its_writer_allows() {
+    let object = |properties: Value, is_open: bool| json!({"type": "object", "properties": properties, "additionalProperties": is_open});
+    let tree = |kind| json!({"$ref": "#/$defs/t", "$defs": {"t": {"properties": {"v": {"type": kind}, "c": {"items": {"$ref": "#/$defs/t"}}}}}});
+    let (text, nullable) =
+        (json!({"type": "string"}), json!({"oneOf": [{"type": "null"}, {"type": "string"}]}));
+    for (reader, writer, cause) in [
+        (object(json!({"a": text}), false), object(json!({}), false), ""),
+        (
+            object(json!({"a": text}), true),
+            json!({"type": "object"}),
+            "field 'a': the writer may give it any value",
+        ),
+        (object(json!({}), false), object(json!({"a": text}), false), "does not allow"),
+        (object(json!({}), false), object(json!({}), true), "additionalProperties"),
+        (json!({"required": ["a"]}), json!({}), "requires it"),
+        (json!({"required": ["a"], "properties": {"a": {"default": 1}}}), json!({}), ""),
+        (nullable.clone(), json!({"type": ["string", "null"]}), ""),
+        (text.clone(), nullable, "type null"),
+        (tree("number"), tree("integer"), ""),
+        (tree("integer"), tree("number"), "field 'v': the reader does not accept the type number"),
+        (json!({"enum": [1, 2]}), json!({"const": 2}), ""),
+        (json!({"enum": [1]}), json!({"enum": [1, "a"]}), "type string"),
+        (json!({"minimum": 1}), json!({"exclusiveMinimum": 1}), ""),
+        (json!({"maximum": 1, "exclusiveMaximum": true}), json!({"maximum": 1}), "'maximum'"),
+        (json!({"multipleOf": 0.1}), json!({"multipleOf": 0.3}), ""),
+        (
+            json!({"prefixItems": [text], "items": false}),
+            json!({"items": [text, text], "additionalItems": false}),
+            "type",
+        ),
+        (json!({"not": text}), json!({"not": {"type": "null"}}), "'not' cannot be checked"),
+    ] {
+        check(SchemaFormat::Json, &reader.to_string(), &writer.to_string(), cause);
+    }
+}
+
+#[test]
+fn a_comparison_ends_within_its_budget() {
+    let choices = json!({"type": "object", "allOf": vec![json!({"anyOf": [{"minLength": 1}, {"minLength": 2}]}); 60]});
+    let chain = (0..5_000).map(|at| {
+        (at.to_string(), json!({"items": {"$ref": format!("#/$defs/{}", (at + 1) % 5_000)}}))
+    });
+    for schema in [choices, json!({"$ref": "#/$defs/0", "$defs": Value::from_iter(chain)})] {
+        let schema = parse(SchemaFormat::Json, &schema.to_string()).unwrap();
+        assert!(schema.obstacles_to_reading(&schema)[0].contains("too complex"));
+    }
+}
+
+#[test]
+fn spellings_of_one_avro_schema_are_equal() {
+    let form = |text: &str| parse(SchemaFormat::Avro, text).unwrap().canonical_form();
+    let with = |field: &str| format!(r#"{{"type":"record","name":"a.R","fields":[{field}]}}"#);
+    let base = form(&with(r#"{"name":"f","type":["double","a.R"],"default":1}"#));
+    let saved = "\u{feff}// An order.\r\n{\"name\": \"R\", \"namespace\": \"a\", /* \" */ \"type\": \"record\",
+        \"fields\": [{\"type\": [{\"type\": \"double\"}, \"R\"], \"default\": 1.0, \"name\": \"f\"}]}";
+    assert_eq!(form(saved), base);
+    assert_ne!(form(&with(r#"{"name":"f","type":["double","a.R"],"default":2}"#)), base);
+    assert_ne!(form(r#"{"type":"int","logicalType":"date"}"#), form(r#""int""#));
+}
+
+#[test]
+fn an_invalid_schema_is_refused_with_its_cause() {
+    use SchemaFormat::{Avro, Json};
+    let field = json!({"name": "a", "type": "int"});
+    for (format, text, cause) in [
+        (Avro, "/* é */\r\n{\"type\": int}".to_owned(), "line 2 column 10"),
+        (Avro, "[".repeat(1_000_000), "recursion limit"),
+        (Avro, record(json!([field, field])).to_string(), "'a' is repeated"),
+        (Avro, record(json!([{"name": "a-b", "type": "int"}])).to_string(), "no name"),
+        (
+            Avro,
+            record(json!([{"name": "a", "type": record(json!([]))}])).to_string(),
+            "defined twice",
+        ),
+        (Avro, r#"["int", ["null"]]"#.to_owned(), "contains a union"),
+        (Json, r#"{"type": "record"}"#.to_owned(), "no valid value of 'type'"),
+        (
+            Json,
+            r#"{"items": {"$ref": "https://example.com/a.json"}}"#.to_owned(),
+            "no URL is fetched",
+        ),
+        (Json, "7".to_owned(), "must be an object"),
+    ] {
+        let error = parse(format, &text).err().unwrap();
+        assert!(error.contains(cause), "{error}");
+    }
+}

@@ -1,0 +1,29 @@
+"""Runs scenarios of the schema registry."""
+
+from functools import partial
+
+from scenario.runner import Scenarios, main
+
+from . import api, commands, faults, oracles, owners, required, rights, serializers
+
+SCENARIOS: Scenarios = {
+    "api": api.the_client_of_confluent_uses_each_route,
+    "limits": api.bad_requests_get_quick_refusals,
+    "commands": commands.files_are_read_as_people_save_them,
+    "serializers": serializers.all_formats_reach_sql,
+    "javascript": serializers.two_languages_read_each_other,
+    "secure": rights.a_grant_for_a_log_is_enough,
+    "required": required.a_log_refuses_other_values,
+    "adoption": owners.another_registry_is_adopted_and_released,
+    "mirrored": owners.a_promoted_mirror_keeps_its_ids,
+    "restored": faults.a_restore_reuses_no_id,
+    "stale-node": faults.a_node_without_the_log_never_answers_404,
+    "kills": partial(faults.kills_give_no_id_twice, 200, 2),
+    "many-kills": partial(faults.kills_give_no_id_twice, 1_000, 10),
+    "avro-pairs": partial(oracles.avro_agrees_with_python, 500),
+    "many-avro-pairs": partial(oracles.avro_agrees_with_python, 10_000),
+    "protobuf-values": oracles.protobuf_agrees_with_python,
+}
+
+if __name__ == "__main__":
+    main("schemas", __doc__, SCENARIOS)
