@@ -34,6 +34,7 @@ AREAS = {
         "query columns postgres",
         "analytics sql statements expressions queries sessions judge",
     ),
+    "schemas": ("schemas registry", "schemas"),
     "bucket": ("tier bucket backup", "tiering"),
     "security": ("access trust listener", "security secure_node"),
     "programs": (

@@ -47,9 +47,6 @@ pub struct ChangedUser {
 pub struct RuleList {
     /// The rules.
     pub rules: Vec<AccessRule>,
-    /// After a change: the feature level allows rules for subjects.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_subjects: bool,
 }
 
 /// `POST /v1/rules`.

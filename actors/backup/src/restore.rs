@@ -32,7 +32,7 @@ use pyralog_directory::{
     BackupCommand, Directory, FeatureLevel, FilledPartition, LogEntry, RestoreSource, RestoreStage,
 };
 use pyralog_groups::GROUPS_LOG;
-use pyralog_model::{ApiError, ErrorCode, LogNumber, NodeNumber, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, LogNumber, NodeNumber, PartitionId, RegistryOwner};
 use pyralog_shen::RestoreProgress;
 use pyralog_tier::{BackupCatalog, LogPointPartition};
 use ractor::ActorProcessingErr;
@@ -143,7 +143,12 @@ impl Backups {
             directory.log_restore(log.number).expect("the log is being restored").source;
         let catalog = self.catalog_of(source.cluster).await;
         let catalog = &catalog.inspect_err(|error| self.show_restore_error(ids[0], error))?;
-        let point = if source.is_whole_cluster {
+        let takes_all = source.is_whole_cluster
+            && log.settings.registry_owner() == RegistryOwner::Pyralog
+            && self.chosen_later_schemas(source.cluster, catalog).await?.is_some();
+        let point = if takes_all {
+            Ok(None)
+        } else if source.is_whole_cluster {
             self.chosen_point(source.cluster).await.map(|point| {
                 // The point has no ends of a log whose uploads were stopped then.
                 source.until_ms = point.as_ref().map(|it| it.time_ms);

@@ -233,6 +233,11 @@ impl DurableActors {
         output.check(&self.0.shen).map(|_| ())
     }
 
+    /// True if `check_output` would refuse the schema of the record. That is only final after the node has caught up with the registry.
+    pub fn lacks_schema(&self, output: &ActorOutput) -> bool {
+        output.lacks_schema(&self.0.shen)
+    }
+
     /// Checks whether a commit could have this effect.
     ///
     /// # Errors

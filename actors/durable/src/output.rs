@@ -70,6 +70,22 @@ impl ActorOutput {
         record_bytes(self.key.as_deref(), self.value.as_deref(), headers)
     }
 
+    /// True if the target log requires a schema that this node does not know. It may just have been registered.
+    pub(crate) fn lacks_schema(&self, shen: &Shen) -> bool {
+        shen.view().log(&self.log).is_some_and(|log| self.check_schema(shen, &log).is_err())
+    }
+
+    fn check_schema(&self, shen: &Shen, log: &LogMetadata) -> Result<(), ApiError> {
+        if !log.settings.requires_schemas() {
+            return Ok(());
+        }
+        let headers = self.headers.iter().map(|(key, value)| pyralog_model::RecordHeader {
+            key: key.clone(),
+            value: value.clone(),
+        });
+        shen.schemas().check_known(log, self.value.as_deref(), headers)
+    }
+
     /// Checks that the target log would accept this record now, and returns the log.
     pub(crate) fn check(&self, shen: &Shen) -> Result<Arc<LogMetadata>, ApiError> {
         let name = self.log.escape_debug();
@@ -88,15 +104,9 @@ impl ActorOutput {
                 ),
             };
         };
-        let headers = self.headers.iter().map(|(key, value)| pyralog_model::RecordHeader {
-            key: key.clone(),
-            value: value.clone(),
-        });
         let checked = shen.view().directory().check_not_mirrored(&log.name);
         let checked = checked.and_then(|()| shen.view().check_not_registry_log(&log.name));
-        if let Err(error) =
-            checked.and_then(|()| shen.schemas().check_known(&log, self.value.as_deref(), headers))
-        {
+        if let Err(error) = checked.and_then(|()| self.check_schema(shen, &log)) {
             return refuse(error.code, error.message);
         }
         let bytes_max = batch_bytes_max(&log.settings);

@@ -5,7 +5,7 @@ use crate::error::HttpError;
 use crate::request::JsonBody;
 use axum::Json;
 use pyralog_api::{ChangeRulesRequest, QuotaList, RuleList, UserQuota};
-use pyralog_directory::{AccessChange, FeatureLevel, QuotaKind};
+use pyralog_directory::{AccessChange, QuotaKind};
 use pyralog_model::AccessRule;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// `GET /v1/rules`.
 pub async fn list(context: HttpContext) -> Json<RuleList> {
-    Json(RuleList { rules: context.access.state().rules().cloned().collect(), has_subjects: false })
+    Json(RuleList { rules: context.access.state().rules().cloned().collect() })
 }
 
 /// `POST /v1/rules`. An invalid rule prevents all changes.
@@ -36,10 +36,7 @@ pub async fn change(
         .map(AccessChange::DeleteRule)
         .chain(add.into_iter().map(AccessChange::AddRule));
     context.caller.change_access(&context.shen, &changes.collect::<Vec<_>>()).await?;
-    Ok(Json(RuleList {
-        rules,
-        has_subjects: context.shen.view().directory().level() >= FeatureLevel::SCHEMAS,
-    }))
+    Ok(Json(RuleList { rules }))
 }
 
 /// `GET /v1/quotas`.

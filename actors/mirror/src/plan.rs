@@ -4,6 +4,7 @@ use crate::grants::grant_command;
 use crate::group_offsets::{LONG_NAME, list_groups};
 use crate::mirrors::Mirrors;
 use crate::patterns::matches;
+use crate::schemas::{SourceSchemas, check_may_copy};
 use crate::source::{
     AskAcls, AskGroupOffsets, AskRecords, OffsetKind, SourceClient, SourceGroup, SourceMetadata,
     SourcePartitionId, source_invalid,
@@ -53,6 +54,7 @@ impl Mirrors {
             follows_deletes: follow_deletes,
             replication_factor,
             settings,
+            accepts_other_schemas: accept_other_schemas,
         };
         self.node
             .directory()
@@ -77,12 +79,7 @@ impl Mirrors {
         }
         entry.source_cluster = metadata.cluster.clone();
         let mut plan = self.plan(&entry, &source, &metadata).await?;
-        if !accept_other_schemas
-            && metadata.topics.contains_key(SCHEMAS_LOG)
-            && plan.logs.iter().all(|log| log.name != SCHEMAS_LOG)
-        {
-            self.check_same_schemas(&source, &metadata).await?;
-        }
+        SourceSchemas::default().compare(&self.node.shen, &entry, &source, &metadata).await?;
         if check {
             add_grants(&mut plan, &source, &metadata).await;
         } else {
@@ -108,6 +105,9 @@ impl Mirrors {
                 "there is a log '{name}' already; delete it, or choose other topics with --logs"
             );
             return Err(ApiError::new(ErrorCode::LogExists, message));
+        }
+        for (name, _) in &topics {
+            check_may_copy(&self.node.shen, entry, name).await?;
         }
         let names: Vec<&str> = topics.iter().map(|(name, _)| name.as_str()).collect();
         if metadata.topics.contains_key(SCHEMAS_LOG) && !names.contains(&SCHEMAS_LOG) {

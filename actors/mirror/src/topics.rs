@@ -4,6 +4,7 @@ use crate::mirror::Mirror;
 use crate::orders::MirrorOrder;
 use crate::patterns::matches_any;
 use crate::router::METADATA_INTERVAL;
+use crate::schemas::{SourceSchemas, check_may_copy};
 use crate::source::{OffsetKind, SourceMetadata, SourceTopic};
 use crate::topic_settings::{Settings, settings_of, tombstone_ms};
 use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
@@ -28,6 +29,7 @@ pub(crate) struct TopicsJob {
     directories: watch::Receiver<Arc<Directory>>,
     /// The mirrors when the last round began.
     seen: Arc<MirrorTable>,
+    schemas: SourceSchemas,
 }
 
 impl TopicsJob {
@@ -36,6 +38,7 @@ impl TopicsJob {
             directories: mirror.node.shen.view().watch_directory(),
             mirror,
             seen: Arc::default(),
+            schemas: SourceSchemas::default(),
         }
     }
 }
@@ -50,7 +53,17 @@ impl PeriodicJob for TopicsJob {
             let followed = async {
                 let metadata = mirror.metadata(Duration::ZERO).await?;
                 problems.extend(mirror.late_records(&metadata).await);
-                mirror.follow_topics(&metadata, &mut problems).await
+                mirror.follow_topics(&metadata, &mut problems).await?;
+                let compared = self
+                    .schemas
+                    .compare(&mirror.node.shen, &mirror.entry, &mirror.source, &metadata)
+                    .await;
+                problems.extend(
+                    compared
+                        .err()
+                        .map(|error| format!("the log {SCHEMAS_LOG} is not copied: {error}")),
+                );
+                Ok(())
             };
             result = followed.await.and(mirror.store_complete_times().await);
             problems.extend(
@@ -200,6 +213,9 @@ impl Mirror {
             }
             (_, Some(claimed)) if claimed.stage != MirrorStage::Mirroring => return Ok(()),
             (_, claimed) => {
+                if claimed.is_none() {
+                    check_may_copy(&shen, &self.entry, name).await?;
+                }
                 shen.admin()
                     .create_log(CreateLog { validate_only: true, ..create.clone() })
                     .await?;

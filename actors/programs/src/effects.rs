@@ -108,6 +108,9 @@ impl EffectHost {
 
             ProgramEffect::Append { log, partition, record } => {
                 let output = records::output(log, partition, record);
+                if self.program.services.durable.lacks_schema(&output.output) {
+                    Box::pin(self.catch_up_with_schemas()).await?;
+                }
                 match self.place {
                     CodePlace::Durable(_) => self.append_at_commit(output),
                     CodePlace::Process(_) => Box::pin(self.append(output)).await,

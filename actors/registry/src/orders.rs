@@ -2,6 +2,7 @@
 
 use crate::registry::Registry;
 use pyralog_cluster::{CallServiceId, NodeRequest};
+use pyralog_directory::FeatureLevel;
 use pyralog_model::{LOG_BATCH_BYTES_MAX, LogName, LogSettings, RegistryOwner, SCHEMAS_LOG};
 use pyralog_schemas::{ChangeOutcome, RegistryChange, RegistryCode, RegistryError};
 use pyralog_shen::InternalLog;
@@ -9,10 +10,11 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// A failover of the leader fits into this time.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(15);
+const LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) const INTERRUPTED: &str =
     "an adoption has not ended; run `pyralog schema adopt` or `pyralog schema release`";
@@ -70,8 +72,8 @@ impl Registry {
     }
 
     async fn attempt(&self, order: &WriterOrder) -> OrderResult {
-        if self.owner().is_none() {
-            self.create_log(order).await?;
+        if self.owner().is_none() && !self.create_log(order).await? {
+            return Ok(ChangeOutcome::default());
         }
         if let WriterOrder::Change(_) = order {
             self.check_is_owned()?;
@@ -90,22 +92,31 @@ impl Registry {
         result.await.map_err(|_| stopped())?
     }
 
-    /// A mistaken request must not take the log from a registry that is about to start.
-    async fn create_log(&self, order: &WriterOrder) -> Result<(), RegistryError> {
+    /// A mistaken request must not take the log from a registry that is about to start. Returns false if the order changes nothing.
+    async fn create_log(&self, order: &WriterOrder) -> Result<bool, RegistryError> {
         let (state, name) = (self.current().await?, schemas_log());
         if self.owner().is_some() {
-            return Ok(());
+            return Ok(true);
         }
         let WriterOrder::Change(change) = order.clone() else {
             return Err(RegistryCode::NotFound
                 .error("there is no log _schemas; the first schema creates it"));
         };
-        self.parse(move || state.plan(&change)).await?;
+        if self.parse(move || state.plan(&change)).await?.records.is_empty() {
+            return Ok(false);
+        }
         self.shen.view().directory().check_not_mirrored(&name)?;
+        // A node that has just started may not have announced its level yet.
+        let mut directories = self.shen.view().watch_directory();
+        let _ = timeout(
+            LEVEL_TIMEOUT,
+            directories.wait_for(|it| it.supported_level() >= FeatureLevel::SCHEMAS),
+        )
+        .await;
         let mut settings =
             LogSettings { max_message_bytes: LOG_BATCH_BYTES_MAX, ..LogSettings::default() };
         settings.set_registry_owner(RegistryOwner::Pyralog);
-        Ok(self.shen.admin().create_internal_log(name, 1, settings).await.map(drop)?)
+        Ok(self.shen.admin().create_internal_log(name, 1, settings).await.map(|_| true)?)
     }
 
     pub(crate) fn check_is_owned(&self) -> Result<(), RegistryError> {

@@ -7,7 +7,7 @@ use crate::orders::{OrderResult, QueuedOrder, WriterOrder, schemas_log};
 use crate::registry::{Registry, off_thread};
 use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_bugs::ClusterBug;
-use pyralog_model::{ApiError, BatchBuilder, Durability, Offset, RegistryOwner};
+use pyralog_model::{ApiError, BatchBuilder, Durability, Offset, PartitionId, RegistryOwner};
 use pyralog_schemas::{
     ChangeOutcome, RegistryChange, RegistryCode, RegistryError, RegistryRecord, RegistryState,
 };
@@ -20,6 +20,7 @@ use tokio::time::timeout;
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// More gaps between two epochs come from a restore, which can skip any number of them.
 const LOSSES_MAX: u32 = 100;
+const RESTORE_SPREAD: u128 = 1_000_000;
 
 pub(crate) struct WriterJob {
     registry: Arc<Registry>,
@@ -84,15 +85,34 @@ impl WriterJob {
         log: &LedPartition,
     ) -> Result<Arc<RegistryState>, RegistryError> {
         let state = self.whole_state(log).await?;
-        let is_lost_with_cluster = log.watermarks()?.high == Offset::ZERO
-            && self.registry.shen.view().directory().cluster_restore().is_some();
-        let losses =
-            log.losses_since_last_record().max(is_lost_with_cluster.into()).min(LOSSES_MAX);
-        if losses == 0 || ClusterBug::RegistryReusesIds.is_planted() {
+        let (view, is_empty) = (self.registry.shen.view(), log.watermarks()?.high == Offset::ZERO);
+        let losses = log.losses_since_last_record().min(LOSSES_MAX);
+        if !is_empty && losses == 0 || ClusterBug::RegistryReusesIds.is_planted() {
             return Ok(state);
         }
-        self.append(log, &[state.skip_ids(losses as u16)]).await?;
+        let retired = view.last_retired_schema_id().await?;
+        if losses == 0 && retired == 0 && view.directory().cluster_restore().is_none() {
+            return Ok(state);
+        }
+        self.skip_ids(log, &state, losses.max(1), retired).await?;
         self.whole_state(log).await
+    }
+
+    async fn skip_ids(
+        &self,
+        log: &LedPartition,
+        state: &RegistryState,
+        losses: u32,
+        retired: i32,
+    ) -> Result<(), RegistryError> {
+        let view = self.registry.shen.view();
+        // Two restores of one backup must not continue with the same id.
+        let spread = view
+            .directory()
+            .cluster_restore()
+            .map_or(0, |_| (view.cluster_id().0 % RESTORE_SPREAD) as i32);
+        let last = retired.max(state.last_id()).saturating_add(spread);
+        self.append(log, &[state.skip_ids(losses as u16, last)]).await
     }
 
     async fn whole_state(&self, log: &LedPartition) -> Result<Arc<RegistryState>, RegistryError> {
@@ -141,21 +161,49 @@ impl WriterJob {
         }
         // This check spares the other registry an interruption.
         if settings.registry_owner() == RegistryOwner::Clients {
-            check_adoptable(self.registry.current().await?).await?;
+            self.check_adoptable(log, self.registry.current().await?).await?;
         }
         admin.set_registry_owner(log.id().log, RegistryOwner::Nobody).await?;
-        let state = self.whole_state(log).await?;
-        if let Err(error) = check_adoptable(Arc::clone(&state)).await {
+        let checked = async { self.check_adoptable(log, self.whole_state(log).await?).await };
+        if let Err(error) = checked.await {
             admin.set_registry_owner(log.id().log, RegistryOwner::Clients).await?;
             return Err(error);
         }
+        let state = self.registry.known();
         // Compaction may have removed the greatest ids, and a mirror may have missed them.
-        self.append(
-            log,
-            &[state.skip_ids(1 + log.losses_since_last_record().min(LOSSES_MAX) as u16)],
-        )
-        .await?;
+        let losses = 1 + log.losses_since_last_record().min(LOSSES_MAX);
+        self.skip_ids(log, &state, losses, view.last_retired_schema_id().await?).await?;
+        // A recovery can lose that record, and would then skip to the same id.
+        view.retire_schema_ids(self.whole_state(log).await?.last_id()).await?;
         Ok(admin.set_registry_owner(log.id().log, RegistryOwner::Pyralog).await?)
+    }
+
+    async fn check_adoptable(
+        &self,
+        log: &LedPartition,
+        state: Arc<RegistryState>,
+    ) -> Result<(), RegistryError> {
+        let (shen, number) = (&self.registry.shen, log.id().log);
+        let ids = Vec::from_iter(
+            (0..shen.view().log_by_number(number)?.partitions)
+                .map(|it| PartitionId::new(number.0, it)),
+        );
+        for (partition, watermarks) in
+            shen.schemas().records().offsets(&ids).await.into_iter().enumerate()
+        {
+            let watermarks = watermarks?;
+            if watermarks.stable < watermarks.high {
+                return Err(not_adoptable("a transaction is open in the log _schemas"));
+            } else if partition > 0 && watermarks.log_start < watermarks.high {
+                return Err(not_adoptable(&format!(
+                    "partition {partition} of the log _schemas has records, and a registry reads only the first one"
+                )));
+            }
+        }
+        off_thread(move || {
+            state.obstacle_to_adoption().map_or(Ok(()), |cause| Err(not_adoptable(&cause)))
+        })
+        .await
     }
 
     async fn release(&self, log: &LedPartition) -> Result<(), RegistryError> {
@@ -168,13 +216,6 @@ impl WriterJob {
         }
         Ok(())
     }
-}
-
-async fn check_adoptable(state: Arc<RegistryState>) -> Result<(), RegistryError> {
-    off_thread(move || {
-        state.obstacle_to_adoption().map_or(Ok(()), |cause| Err(not_adoptable(&cause)))
-    })
-    .await
 }
 
 fn not_adoptable(cause: &str) -> RegistryError {

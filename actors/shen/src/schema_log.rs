@@ -4,6 +4,7 @@
 //! catches up, knows the schemas of all its records.
 
 mod required;
+mod retired_ids;
 
 use crate::records::Records;
 use crate::view::ClusterView;
@@ -52,6 +53,11 @@ impl SchemaLog {
         SchemaLog { records: records.for_registry() }
     }
 
+    /// Reads at any node.
+    pub fn records(&self) -> &Records {
+        &self.records
+    }
+
     /// The schemas that are known now.
     pub fn known(&self) -> SchemaRegistry {
         self.records.view.schemas.schemas.clone()
@@ -95,13 +101,13 @@ impl SchemaLog {
     ///
     /// # Errors
     /// `schemas-differ`; as `current`.
-    pub async fn check_has_all_of(&self, other: RegistryState) -> Result<(), ApiError> {
+    pub async fn check_has_all_of(&self, other: Arc<RegistryState>) -> Result<(), ApiError> {
         let own = self.current().await?;
         let conflict = tokio::task::spawn_blocking(move || own.first_conflict_with(&other)).await;
         conflict.map_err(|_| ApiError::unavailable("the node"))?.map_or(Ok(()), |id| {
             let message = format!(
                 "schema {id} of the other cluster is missing or different here, so its values could be read with a wrong schema. \
-                 If these logs have no values with schemas, add --accept-other-schemas"
+                 A restore or a new mirror accepts that with --accept-other-schemas"
             );
             Err(ApiError::new(ErrorCode::SchemasDiffer, message))
         })

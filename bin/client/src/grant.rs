@@ -34,7 +34,7 @@ pub struct RuleArguments {
     /// A transactional id
     #[arg(long, value_name = "NAME")]
     transactional_id: Vec<String>,
-    /// A subject of the schema registry
+    /// A subject of the schema registry; the rules of a log cover LOG-key and LOG-value
     #[arg(long, value_name = "NAME")]
     subject: Vec<String>,
     /// A named actor, or durable ones as 'KIND/*'
@@ -161,27 +161,8 @@ impl RuleArguments {
         Ok(rules)
     }
 
-    /// The rules for the subjects of the logs of `--produce` and `--consume`.
-    fn subject_rules(&self) -> Result<Vec<AccessRule>, Failure> {
-        let subjects = self.log.iter().filter(|_| self.produce || self.consume).flat_map(|log| {
-            match log.ends_with('*') {
-                true => vec![log.clone()],
-                false => vec![format!("{log}-key"), format!("{log}-value")],
-            }
-        });
-        let mut rules = BTreeSet::new();
-        for subject in subjects {
-            let all = self.rules_for(ResourceType::Subject, &subject)?.into_iter();
-            rules.extend(all.filter(|it| {
-                it.operation == Operation::Read && (self.consume || !self.deny)
-                    || it.operation == Operation::Write && self.produce
-            }));
-        }
-        Ok(rules.into_iter().collect())
-    }
-
-    /// The rules to revoke. `--produce` and `--consume` share the rules for the settings and the schemas of a log, so these
-    /// end only with the last of the two.
+    /// The rules to revoke. `--produce` and `--consume` share the rule for the settings of a log, so it
+    /// ends only with the last of the two.
     fn rules_to_revoke(&self, existing: &[AccessRule]) -> Result<Vec<AccessRule>, Failure> {
         let named = self.rules()?;
         let is_needed = |settings: &AccessRule| {
@@ -193,27 +174,7 @@ impl RuleArguments {
             rule.operation == Operation::DescribeConfigs
                 && !self.operation.contains(&rule.operation)
         };
-        let is_read_by_other = |subject: &AccessRule| {
-            let log = subject
-                .name
-                .strip_suffix("-key")
-                .or(subject.name.strip_suffix("-value"))
-                .filter(|_| !subject.prefix);
-            let name = log.unwrap_or(&subject.name).to_owned();
-            subject.operation == Operation::Read
-                && !subject.deny
-                && is_needed(&AccessRule { resource: ResourceType::Log, name, ..subject.clone() })
-        };
-        let subjects = self
-            .subject_rules()?
-            .into_iter()
-            .filter(|rule| existing.contains(rule) && !is_read_by_other(rule));
-        Ok(named
-            .iter()
-            .filter(|rule| !(is_shared(rule) && is_needed(rule)))
-            .cloned()
-            .chain(subjects)
-            .collect())
+        Ok(named.iter().filter(|rule| !(is_shared(rule) && is_needed(rule))).cloned().collect())
     }
 }
 
@@ -236,22 +197,7 @@ pub fn grant(arguments: &RuleArguments) -> Result<(), Failure> {
         ChangeRulesRequest { add: arguments.rules()?, delete: Vec::new() },
         arguments.api.client()?,
     );
-    let RuleList { mut rules, has_subjects } = block_on(client.post("/v1/rules", &request))?;
-    // A grant for logs must not raise the feature level, because that ends the way back to an earlier release.
-    let add = arguments.subject_rules()?;
-    if has_subjects && !add.is_empty() {
-        rules.extend(
-            block_on(
-                client
-                    .post::<RuleList>("/v1/rules", &ChangeRulesRequest { add, delete: Vec::new() }),
-            )?
-            .rules,
-        );
-    } else if !add.is_empty() {
-        output::print_note(
-            "note: below feature level 7, this gives no rights in the schema registry; --subject adds them",
-        );
-    }
+    let RuleList { rules } = block_on(client.post("/v1/rules", &request))?;
     if let Some(name) = principal(&arguments.who).strip_prefix("User:") {
         note_unknown_user(&client, name);
     }
@@ -262,10 +208,10 @@ pub fn grant(arguments: &RuleArguments) -> Result<(), Failure> {
 
 pub fn revoke(arguments: &RuleArguments) -> Result<(), Failure> {
     let client = arguments.api.client()?;
-    let RuleList { rules: existing, .. } = block_on(client.get("/v1/rules"))?;
+    let RuleList { rules: existing } = block_on(client.get("/v1/rules"))?;
     let request =
         ChangeRulesRequest { add: Vec::new(), delete: arguments.rules_to_revoke(&existing)? };
-    let RuleList { rules, .. } = block_on(client.post("/v1/rules", &request))?;
+    let RuleList { rules } = block_on(client.post("/v1/rules", &request))?;
     if rules.is_empty() {
         return Err(Failure::new(FailureStatus::NotFound, "there is no such rule, so nothing was revoked")
             .help("`pyralog grants` shows the rules; `pyralog grant --deny` takes a part of a wider rule away"));
@@ -278,7 +224,7 @@ fn lines(verb: &str, rules: &[AccessRule]) -> String {
 }
 
 pub fn list(GrantsArguments { who, api }: &GrantsArguments) -> Result<(), Failure> {
-    let RuleList { mut rules, .. } = block_on(api.client()?.get("/v1/rules"))?;
+    let RuleList { mut rules } = block_on(api.client()?.get("/v1/rules"))?;
     if let Some(principal) = who.as_deref().map(principal) {
         rules.retain(|rule| {
             rule.principal == principal

@@ -122,7 +122,7 @@ pub fn run(command: SchemaCommand) -> Result<(), Failure> {
         SchemaCommand::Release(api) => {
             let released: Value = block_on(api.client()?.post("/registry/release", &()))?;
             api.print(&released, || {
-                "another registry can write to the log _schemas; this one only reads".to_owned()
+                "another registry can write to the log _schemas; this one only reads. Compaction will remove the schemas that are deleted permanently".to_owned()
             })
         }
     }

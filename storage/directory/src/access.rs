@@ -208,14 +208,27 @@ impl AccessState {
     }
 
     /// True if a rule allows the operation on the resource with this name, and no rule denies it.
+    /// Without a rule of their own, the subjects `LOG-key` and `LOG-value` follow the rules of their log.
     pub fn authorize(&self, question: AccessQuestion<'_>, name: &str) -> bool {
+        self.decide(question, name).unwrap_or_else(|| {
+            let log = name.strip_suffix("-value").or(name.strip_suffix("-key"));
+            log.is_some_and(|log| questions_for_log(question).any(|it| self.authorize(it, log)))
+        })
+    }
+
+    /// `None` if no rule applies.
+    fn decide(&self, question: AccessQuestion<'_>, name: &str) -> Option<bool> {
         let ends = (1..=name.len().min(AccessRule::NAME_BYTES_MAX))
             .filter(|end| name.is_char_boundary(*end));
         let patterns = ends.map(|end| &name[..end]).chain(["*"]);
         let rules = self
             .rules_of(question)
             .flat_map(|rules| patterns.clone().filter_map(|it| rules.get(it)));
-        is_allowed(question, rules.flatten().filter(|rule| rule.matches(question.resource, name)))
+        let applies = |rule: &&AccessRule| {
+            rule.matches(question.resource, name)
+                && rule.covers(question.operation, question.address)
+        };
+        rules.flatten().filter(applies).map(|rule| !rule.deny).min()
     }
 
     /// True if some resource of the type is allowed.
@@ -229,7 +242,7 @@ impl AccessState {
                     question,
                     &format!("{}{}", rule.name, if rule.prefix { "\0" } else { "" }),
                 )
-        })
+        }) || questions_for_log(question).any(|it| self.authorize_any(it))
     }
 
     fn rules_of(&self, question: AccessQuestion<'_>) -> impl Iterator<Item = &PrincipalRules> {
@@ -352,12 +365,18 @@ impl AccessState {
     }
 }
 
-fn is_allowed<'a>(
-    question: AccessQuestion<'_>,
-    rules: impl Iterator<Item = &'a AccessRule>,
-) -> bool {
-    let covering = rules.filter(|rule| rule.covers(question.operation, question.address));
-    covering.map(|rule| rule.deny).max() == Some(false)
+/// Each of these rights on a log gives the right on its subjects. A serializer also reads them.
+fn questions_for_log(question: AccessQuestion<'_>) -> impl Iterator<Item = AccessQuestion<'_>> {
+    use pyralog_model::{
+        Operation::{Describe, Read, Write},
+        ResourceType::{Log, Subject},
+    };
+    let operations: &[_] = match (question.resource, question.operation) {
+        (Subject, Describe | Read) => &[Read, Write],
+        (Subject, Write) => &[Write],
+        _ => &[],
+    };
+    operations.iter().map(move |&operation| AccessQuestion { operation, resource: Log, ..question })
 }
 
 impl AccessChange {

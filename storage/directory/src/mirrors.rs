@@ -50,6 +50,8 @@ pub struct MirrorEntry {
     pub replication_factor: Option<u16>,
     /// Settings of new logs, which take precedence over those of the source.
     pub settings: BTreeMap<String, String>,
+    /// The ids of the source's schemas may mean other schemas here.
+    pub accepts_other_schemas: bool,
 }
 
 /// Whether a mirror copies.

@@ -14,5 +14,5 @@ mod schema;
 pub(crate) use compatibility::compare;
 pub(crate) use datum::to_json;
 pub(crate) use resolution::resolve;
-pub(crate) use rules::{canonical_form, text_to_store};
+pub(crate) use rules::{canonical_form, resolved_form, text_to_store};
 pub(crate) use schema::AvroSchema;

@@ -106,7 +106,10 @@ impl RegistryState {
     /// The registry refuses it.
     pub fn plan(&self, change: &RegistryChange) -> Result<ChangePlan, RegistryError> {
         change.subject().map_or(Ok(()), RegistryState::check_subject)?;
-        let setting = |record| ChangePlan { records: vec![record], ..ChangePlan::default() };
+        let setting = |is_new: bool, record| ChangePlan {
+            records: Vec::from_iter(is_new.then_some(record)),
+            ..ChangePlan::default()
+        };
         let plan = match change {
             RegistryChange::Register(registration) => self.register(registration)?,
             RegistryChange::DeleteVersion { subject, version, is_permanent } => {
@@ -117,13 +120,19 @@ impl RegistryState {
             }
             RegistryChange::SetLevel { subject, level } => {
                 self.check_writable(subject.as_deref())?;
-                setting(RegistryRecord::level(subject.as_deref(), *level))
+                setting(
+                    self.own_level(subject.as_deref()) != *level,
+                    RegistryRecord::level(subject.as_deref(), *level),
+                )
             }
             RegistryChange::SetMode { subject, mode, is_forced } => {
                 if *mode == Some(RegistryMode::Import) && !is_forced {
                     self.check_is_empty(subject.as_deref())?;
                 }
-                setting(RegistryRecord::mode(subject.as_deref(), *mode))
+                setting(
+                    self.own_mode(subject.as_deref()) != *mode,
+                    RegistryRecord::mode(subject.as_deref(), *mode),
+                )
             }
         };
         let bytes = |value: &String| value.len() + 2 * (ENTRY_BYTES + SUBJECT_BYTES_MAX);
@@ -138,14 +147,16 @@ impl RegistryState {
         Ok(plan)
     }
 
-    /// The record after this many losses of records, or after the change from another registry.
-    pub fn skip_ids(&self, losses: u16) -> RegistryRecord {
+    /// The record after this many losses of records, or after the change from another registry. Values may also
+    /// have the ids up to `retired`.
+    pub fn skip_ids(&self, losses: u16, retired: i32) -> RegistryRecord {
         RegistryRecord::skipped_ids(
-            self.last_id().saturating_add(SKIPPED_IDS.saturating_mul(losses.into())),
+            self.last_id().max(retired).saturating_add(SKIPPED_IDS.saturating_mul(losses.into())),
         )
     }
 
-    fn last_id(&self) -> i32 {
+    /// The greatest id that is used or skipped.
+    pub fn last_id(&self) -> i32 {
         self.by_id.last_key_value().map_or(0, |(id, _)| *id).max(self.last_skipped_id)
     }
 
@@ -164,6 +175,7 @@ impl RegistryState {
                 outcome: outcome(known.stored.id, known.version),
             });
         }
+        new.validity.clone()?;
         self.check_writable(Some(subject))?;
         let last_version =
             self.entries(subject, VersionStatus::Deleted).next_back().map_or(0, |it| it.0);

@@ -41,6 +41,20 @@ impl SchemaPointer {
         Some(Framing::in_headers(value, headers).or_else(|| Framing::in_value(value))?.pointer)
     }
 
+    /// Like `of_record`, in a log that may have a schema for values without framing: its id, and whether it is Protobuf.
+    /// An Avro value can begin like a framing.
+    pub fn of_value_in_log(
+        value: &[u8],
+        headers: &[RecordHeader],
+        of_log: Option<(i32, bool)>,
+    ) -> Option<SchemaPointer> {
+        let in_value = || {
+            Framing::in_value(value).filter(|_| of_log.is_none_or(|(_, is_protobuf)| is_protobuf))
+        };
+        let named = Framing::in_headers(value, headers).or_else(in_value);
+        named.map(|it| it.pointer).or(of_log.map(|(id, _)| SchemaPointer::Id(id)))
+    }
+
     /// Reads the text of a GUID.
     pub fn of_guid(text: &str) -> Option<SchemaPointer> {
         text.parse().ok().map(SchemaPointer::Guid)

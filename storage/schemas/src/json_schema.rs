@@ -130,7 +130,8 @@ fn check_keywords(node: SchemaNode<'_>) -> Result<(), String> {
             name => !limits::is_bound(name) || value.is_number(),
         };
         if !is_valid {
-            return Err(format!("{} is no valid value of '{keyword}'", quoted(&value.to_string())));
+            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            return Err(format!("{} is no valid value of '{keyword}'", quoted(&text)));
         }
     }
     Ok(())

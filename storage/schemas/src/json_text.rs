@@ -49,8 +49,8 @@ pub(crate) fn pieces<'a>(
         let first = rest.chars().next()?;
         let (kind, end) = if rest.starts_with("//") {
             (Piece::Comment, rest.find('\n'))
-        } else if rest.starts_with("/*") {
-            rest[2..].find("*/").map_or((Piece::Code, None), |end| (Piece::Comment, Some(end + 4)))
+        } else if let Some(comment) = rest.strip_prefix("/*") {
+            comment.find("*/").map_or((Piece::Code, None), |end| (Piece::Comment, Some(end + 4)))
         } else if quotes.contains(&first) {
             let mut is_escaped = true;
             let end = rest.find(|it| {
@@ -70,6 +70,21 @@ pub(crate) fn pieces<'a>(
         rest = after;
         Some((kind, piece))
     })
+}
+
+/// Adds the position of the first name that an error quotes and that the text has as a string.
+pub(crate) fn with_position(error: String, text: &str) -> String {
+    let mut names = error.split('\'').skip(1).step_by(2).filter(|_| !error.contains(" at line "));
+    let Some((name, at)) = names.find_map(|name| Some((name, text.find(&format!("\"{name}\""))?)))
+    else {
+        return error;
+    };
+    format!("{error}; '{name}' first occurs {}", position_after(&text[..at]))
+}
+
+pub(crate) fn position_after(text: &str) -> String {
+    let column = text.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
+    format!("at line {} column {column}", text.matches('\n').count() + 1)
 }
 
 /// Writes `1.0` as `1`, because the libraries of clients differ in that.

@@ -10,6 +10,7 @@
 
 mod changes;
 mod error;
+mod foreign_guid;
 mod reads;
 mod record;
 mod schema;

@@ -92,6 +92,12 @@ impl ParsedSchema {
         }
     }
 
+    /// For Avro: a form that does not tell references from types in place.
+    pub(crate) fn resolved_form(&self, source: &SchemaSource<'_>) -> Option<String> {
+        let ParsedSchema::Avro(schema, _) = self else { return None };
+        avro::resolved_form(schema, &source.texts())
+    }
+
     /// Why this schema cannot read all values that `writer` allows.
     pub(crate) fn obstacles_to_reading(&self, writer: &ParsedSchema) -> Vec<String> {
         let mut obstacles = Obstacles::default();

@@ -1,16 +1,20 @@
 //! Protocol Buffers. A schema is one file, as text or as a `FileDescriptorProto` in Base64.
 //!
 //! - `compile`: parses a file and its imports within limits. `builtin` has the imports that need no reference.
+//! - `options`: removes the custom options that no file defines.
 //! - `print`: the text of a descriptor, and the form in which schemas are compared.
 //! - `compatibility`: which changes keep the wire format.
-//! - `layout`: the messages in a form that is quick to read. `datum` converts one value to JSON with it.
+//! - `layout`: the messages in a form that is quick to read. `resolution` adds what later versions say.
+//! - `datum`: converts one value to JSON with a layout.
 
 mod builtin;
 mod compatibility;
 mod compile;
 mod datum;
 mod layout;
+mod options;
 mod print;
+mod resolution;
 #[cfg(test)]
 mod tests;
 pub(crate) mod wire;
@@ -26,11 +30,13 @@ use base64::prelude::BASE64_STANDARD;
 use print::PrintStyle;
 use prost_reflect::FileDescriptor;
 
-pub(crate) struct ProtobufSchema(FileDescriptor);
+/// The file, and the options that it lacks because they are not defined.
+pub(crate) struct ProtobufSchema(FileDescriptor, Vec<u8>);
 
 impl ProtobufSchema {
     pub(crate) fn parse(source: &SchemaSource<'_>) -> Result<ProtobufSchema, String> {
-        compile::compile(source.text, &source.files).map(ProtobufSchema)
+        compile::compile(source.text, &source.files)
+            .map(|(file, options)| ProtobufSchema(file, options))
     }
 
     pub(crate) fn serialized(&self) -> String {
@@ -43,7 +49,8 @@ impl ProtobufSchema {
             return source.text.trim_start_matches('\u{feff}').to_owned();
         }
         let text = print::print(&self.0, PrintStyle::Source);
-        let again = compile::compile(&text, &source.files).map(ProtobufSchema);
+        let again = compile::compile(&text, &source.files)
+            .map(|(file, options)| ProtobufSchema(file, options));
         match again.is_ok_and(|again| again.canonical_form() == self.canonical_form()) {
             true => text,
             false => source.text.to_owned(),
@@ -51,7 +58,7 @@ impl ProtobufSchema {
     }
 
     pub(crate) fn canonical_form(&self) -> Vec<u8> {
-        print::print(&self.0, PrintStyle::Canonical).into_bytes()
+        [print::print(&self.0, PrintStyle::Canonical).as_bytes(), &self.1].concat()
     }
 
     pub(crate) fn compare(&self, writer: &ProtobufSchema, obstacles: &mut Obstacles) {

@@ -302,10 +302,19 @@ impl RegistryState {
             ))
         } else if let Some(id) = self.by_id.keys().find(is_ambiguous) {
             Some(format!("the id {id} has several schemas"))
+        } else if let Some(key) = &self.unreadable {
+            Some(format!("the record with the key {key} is not understood"))
         } else {
-            self.unreadable
-                .as_ref()
-                .map(|key| format!("the record with the key {key} is not understood"))
+            // Its producers could not look it up, and no later version could be checked.
+            let mut versions =
+                self.subjects(false).flat_map(|it| self.versions(it, false).unwrap_or_default());
+            versions.find_map(|SubjectVersion { subject, version, stored, .. }| {
+                let cause = self.parse(&stored).err()?;
+                Some(format!(
+                    "version {version} of {} is invalid: {cause}. Delete that version there",
+                    quoted(&subject)
+                ))
+            })
         }
     }
 }

@@ -156,7 +156,7 @@ impl SchemaRegistry {
     }
 
     /// A Protobuf message never begins with a zero, so a value with one has a framing.
-    pub(crate) fn is_protobuf(&self, id: i32) -> bool {
+    pub fn is_protobuf(&self, id: i32) -> bool {
         let state = self.state();
         state.schemas_with(id).any(|it| state.schemas[it].schema.format == SchemaFormat::Protobuf)
     }

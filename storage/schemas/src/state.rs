@@ -3,6 +3,7 @@
 //! A deleted schema stays, because records may still use it. The log may be that of another registry. Each of its
 //! contexts has its own ids, and a value does not name its context. So an id can have several schemas.
 
+use crate::foreign_guid::guid_of_text;
 use crate::parsed::{ParsedSchema, SchemaSource, SourceFile};
 use crate::record::{RecordKey, SchemaValue};
 use crate::schema::quoted;
@@ -10,7 +11,6 @@ use crate::{CompatibilityLevel, RegistryMode, SchemaReference, SchemaText};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use md5::{Digest, Md5};
 use pyralog_model::{
     ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, RecordsError, decode_records,
 };
@@ -57,6 +57,8 @@ pub struct RegistryState {
     /// The first record that was not understood.
     pub(crate) unreadable: Option<String>,
     pub(crate) last_skipped_id: i32,
+    /// The number of schemas before the last skip. Only these can be from another registry, with other GUIDs.
+    pub(crate) adopted: usize,
     bytes: usize,
 }
 
@@ -174,8 +176,10 @@ impl RegistryState {
                 text("mode").map(str::parse).transpose().ok()?,
             ),
             ("NOOP", _) => {
-                self.last_skipped_id =
-                    self.last_skipped_id.max(number("lastSkippedId").unwrap_or(0))
+                if let Some(last) = number("lastSkippedId") {
+                    (self.last_skipped_id, self.adopted) =
+                        (self.last_skipped_id.max(last), self.schemas.len());
+                }
             }
             ("DELETE_SUBJECT" | "CLEAR_SUBJECT" | "CONTEXT", _) => {}
             _ => return None,
@@ -387,17 +391,6 @@ impl StoredSchema {
 pub(crate) fn context_of(subject: &str) -> &str {
     let end = subject.strip_prefix(":.").and_then(|rest| rest.find(':'));
     &subject[..end.map_or(0, |end| end + 3)]
-}
-
-/// The GUID that Confluent's registry gives to a record without one.
-fn guid_of_text(schema: &SchemaText) -> Uuid {
-    let mut digest = Md5::new_with_prefix(&schema.text);
-    for SchemaReference { name, subject, version } in &schema.references {
-        [name.as_bytes(), subject.as_bytes(), &version.to_be_bytes()]
-            .iter()
-            .for_each(|part| digest.update(part));
-    }
-    Uuid::from_bytes(digest.finalize().into())
 }
 
 fn set<T>(

@@ -139,9 +139,10 @@ fn convert(
             protobuf::to_json(layout, layout.message_named(message)?, data, scratch, json)
         }
     };
+    let is_protobuf = matches!(schemas, [WriterSchema::Protobuf(_)]);
     let (mut schemas, mut other) = (schemas.iter(), Vec::new());
     if !schemas.any(|schema| fits(schema, json).is_some()) {
-        Err("does not fit it")
+        Err(if is_protobuf { "is Protobuf, and does not fit it" } else { "does not fit it" })
     } else if schemas.any(|schema| fits(schema, &mut other).is_some() && other != *json) {
         Err("has several definitions in the log _schemas")
     } else {

@@ -132,7 +132,7 @@ impl WriterSchema {
                 let later = later.filter_map(|it| {
                     if let WriterSchema::Protobuf(it) = it { Some(it) } else { None }
                 });
-                Ok(later.map(|it| layout.add_later_names(&it, columns)).collect())
+                Ok(later.map(|it| layout.resolve(&it, columns)).collect())
             }
         }
     }

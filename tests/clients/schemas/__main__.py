@@ -15,6 +15,7 @@ SCENARIOS: Scenarios = {
     "secure": rights.a_grant_for_a_log_is_enough,
     "required": required.a_log_refuses_other_values,
     "adoption": owners.another_registry_is_adopted_and_released,
+    "adoption-restored": owners.a_restore_keeps_an_adoption,
     "mirrored": owners.a_promoted_mirror_keeps_its_ids,
     "restored": faults.a_restore_reuses_no_id,
     "stale-node": faults.a_node_without_the_log_never_answers_404,

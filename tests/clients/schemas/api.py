@@ -35,7 +35,9 @@ def the_client_of_confluent_uses_each_route(site: Site) -> None:
         """A client without cached answers."""
         return SchemaRegistryClient({"url": f"http://{address}"})
 
-    first, second, broken = (Schema(it) for it in [record("a"), record("b"), record("b", "bytes")])
+    first, second, broken = (
+        Schema(it) for it in [record("a"), record("b"), record("b", "bytes", "")]
+    )
     equal([new().get_subjects(), new().get_compatibility()], [[], "BACKWARD"])
     equal(code_of(lambda: new().register_schema("s", Schema("{"))), 42201)
     equal(cluster.sql("SELECT name FROM sys.logs WHERE NOT internal"), [])

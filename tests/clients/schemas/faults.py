@@ -4,6 +4,7 @@ import json
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 from http.client import HTTPException
 from typing import Any
 
@@ -84,13 +85,23 @@ def a_restore_reuses_no_id(site: Site) -> None:
     Log(old, "orders").create({})
     write(old, "orders", framed(first, 1))
     old.run("backup", "now")
+    time.sleep(0.01)
+    before = datetime.now(UTC).isoformat()
     lost = register(old, "orders-value", record("b"))
-    Log(old, "_schemas").wait_backup(lambda it: it["end"] == 2, "an upload without a command")
+    Log(old, "_schemas").wait_backup(
+        lambda it: it["uploaded_end"] == 2, "an upload without a command"
+    )
     old.destroy()
 
     new = Cluster(site, store)
     new.run("restore", "--from", old.id)
+    equal(ask(new, "GET", f"/schemas/ids/{lost}")["id"], lost)
+    of_first_attempt = register(new, "orders-value", record("d"))
+    new.destroy()
+    new = Cluster(site, store)
+    new.run("restore", "--from", old.id, f"--until={before}")
     later = register(new, "orders-value", record("c"))
+    assert later != of_first_attempt
     # A producer that has kept running still has the lost id.
     write(new, "orders", framed(lost, 2), framed(later, 3))
     query = "SELECT _value ->> 'a', _value ->> 'b', _value ->> 'c' FROM orders ORDER BY _offset"
@@ -105,3 +116,19 @@ def a_restore_reuses_no_id(site: Site) -> None:
     empty.run("log", "restore", "_schemas", "--from", old.id, "--newest")
     empty.run(*restore)
     equal(empty.sql(query), ["1,,"])
+
+    without = Cluster(site, store)
+    without.run(*restore)
+    assert "schemas-differ" in without.run_once("log", "restore", "_schemas", "--from", new.id).stderr
+    assert register(without, "orders-value", record("c")) > lost
+    equal(without.sql(query), [",,"])
+    # The registry that follows a deleted one, in this cluster and in its restore.
+    last = register(without, "orders-value", record("d"))
+    without.run("schema", "release")
+    without.run("log", "delete", "_schemas")
+    without.run("backup", "now")
+    assert register(without, "orders-value", record("e")) > last
+    without.destroy()
+    again = Cluster(site, store)
+    again.run("restore", "--from", without.id)
+    assert last < register(again, "orders-value", record("f")) < 2**30

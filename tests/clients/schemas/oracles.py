@@ -84,8 +84,8 @@ def avro_agrees_with_python(pairs: int, site: Site) -> None:
         for _ in range(READERS_PER_WRITER):
             reader = changed(chance, writer)
             reader = changed(chance, reader) if chance.random() < 0.3 else reader
-            parsed = [avro.schema.parse(json.dumps(it)) for it in (reader, writer)]
-            result = ReaderWriterCompatibilityChecker().get_compatibility(*parsed)
+            own, written = (avro.schema.parse(json.dumps(it)) for it in (reader, writer))
+            result = ReaderWriterCompatibilityChecker().get_compatibility(own, written)
             expected = result.compatibility is SchemaCompatibilityType.compatible
             path = f"/compatibility/subjects/s{number}/versions/1?verbose=true"
             found = ask(cluster, "POST", path, {"schema": json.dumps(reader)})

@@ -28,8 +28,8 @@ def ask(cluster: Cluster, method: str, path: str, body: object = None) -> Any:
     return eventually(lambda: call(node, method, path, body), lambda it: it[0] != 503, path)[1]
 
 
-def record(field: str, kind: object = "int") -> str:
-    fields = [{"name": field, "type": kind, "default": 0}]
+def record(field: str, kind: object = "int", default: object = 0) -> str:
+    fields = [{"name": field, "type": kind, "default": default}]
     return json.dumps({"type": "record", "name": "R", "fields": fields})
 
 

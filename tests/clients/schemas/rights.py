@@ -59,6 +59,11 @@ def a_grant_for_a_log_is_enough(site: Site) -> None:
     equal(call("writer", "POST", "/subjects/part/versions", part)["id"], secret)
     equal(call("reader", "GET", "/subjects/part/versions")["error_code"], 40301)
 
+    cluster.add_user("team", "--produce --log avro-* --log json")
+    cluster.run("grant", "team", "--deny", "--operation=write", "--subject=json-key")
+    for subject in ["avro-key", "json-key"]:
+        equal(call("team", "POST", f"/subjects/{subject}/versions", part)["error_code"], 40301)
+    equal(call("team", "POST", "/subjects/avro-2-key/versions", part)["id"], secret)
     cluster.run("grant", "writer", "--consume", "--log=avro")
     cluster.run("revoke", "writer", "--produce", *logs.split())
     equal(call("writer", "GET", "/subjects"), ["avro-key", "avro-value"])

@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+from confluent_kafka import Producer
 from confluent_kafka.schema_registry import (
     SchemaRegistryClient,
     header_schema_id_serializer,
@@ -19,7 +20,7 @@ from confluent_kafka.schema_registry.protobuf import (
 )
 from confluent_kafka.serialization import MessageField, SerializationContext
 from nodes import TIMEOUT_S
-from scenario.checks import equal
+from scenario.checks import equal, eventually
 from scenario.site import Site
 from tiering.cluster import Cluster
 
@@ -124,15 +125,18 @@ def check_column_files(cluster: Cluster, value: bytes) -> None:
     """A file is built again when a later version renames one of its columns."""
     cluster.restart(column_files_delay="100ms")
     cluster.run("log", "create", "named", "--schema=customer TEXT, buyer TEXT", "--partitions=1")
-    write(cluster, "named", *[value] * 10)
-    query = "SELECT files FROM sys.column_files WHERE log = 'named' AND end_offset = 10"
+    producer = Producer({"bootstrap.servers": cluster.bootstrap()})
+    for _ in range(5_000):
+        producer.produce("named", value)
+    equal(producer.flush(TIMEOUT_S), 0)
+    query = "SELECT files FROM sys.column_files WHERE log = 'named' AND end_offset = 5000"
     eventually(lambda: cluster.sql(query), bool, "the column file")
     counts = "SELECT count(customer), count(buyer) FROM named"
-    equal(cluster.sql(counts), ["10,0"])
+    equal(cluster.sql(counts), ["5000,0"])
     renamed = protos.ORDER.replace("string customer = 1;\n", "string buyer = 1;\n")
     file = protos.save(cluster.folder.parent, "order.proto", renamed)
     cluster.run("schema", "add", "orders-value", str(file))
-    eventually(lambda: cluster.sql(counts), lambda it: it == ["10,10"], "the new name")
+    eventually(lambda: cluster.sql(counts), lambda it: it == ["5000,5000"], "the new name")
 
 
 def two_languages_read_each_other(site: Site) -> None:

@@ -3,8 +3,9 @@
 use crate::backups::{Backups, overtaken, with_remedy};
 use futures::{StreamExt, stream};
 use pyralog_bugs::ClusterBug;
-use pyralog_model::{ApiError, ClusterId, ErrorCode};
-use pyralog_tier::{RestoreChoice, RestorePoint, RestoreTarget};
+use pyralog_directory::LogEntry;
+use pyralog_model::{ApiError, ClusterId, ErrorCode, RegistryOwner};
+use pyralog_tier::{BackupCatalog, RestoreChoice, RestorePoint, RestoreTarget};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -43,6 +44,16 @@ impl Backups {
         Ok(choice
             .and_then(|choice| choice.point)
             .filter(|_| !ClusterBug::RestoreIgnoresPoint.is_planted()))
+    }
+
+    /// Like `later_schemas`, for the stored choice.
+    pub(super) async fn chosen_later_schemas<'a>(
+        &self,
+        source: ClusterId,
+        catalog: &'a BackupCatalog,
+    ) -> Result<Option<&'a LogEntry>, ApiError> {
+        let choice = self.folder().restore_choice(source).newest().await?;
+        Ok(choice.and_then(|it| later_schemas(catalog, it.target, it.point.as_ref()?)))
     }
 
     /// Stores the choice, or returns the stored one. A cluster that has had logs stores none.
@@ -91,9 +102,10 @@ impl Backups {
     pub(super) async fn describe_point(
         &self,
         source: ClusterId,
+        target: RestoreTarget,
         point: &RestorePoint,
     ) -> ChosenPoint {
-        let later = self.later_uploads(source, point).await.ok();
+        let later = self.later_uploads(source, target, point).await.ok();
         ChosenPoint {
             time_ms: point.time_ms,
             later_offsets: later.and_then(|it| it.offsets),
@@ -107,7 +119,7 @@ impl Backups {
         source: ClusterId,
         point: &RestorePoint,
     ) -> Result<(), ApiError> {
-        let last_ms = self.later_uploads(source, point).await?.last_ms;
+        let last_ms = self.later_uploads(source, RestoreTarget::LastPoint, point).await?.last_ms;
         let distance = Duration::from_millis(last_ms.abs_diff(point.time_ms));
         if distance <= OUTDATED_AFTER.max(self.options.interval * 3) {
             return Ok(());
@@ -152,10 +164,13 @@ impl Backups {
     async fn later_uploads(
         &self,
         source: ClusterId,
+        target: RestoreTarget,
         point: &RestorePoint,
     ) -> Result<LaterUploads, ApiError> {
-        let mut logs = self.catalog_of(source).await?.logs;
-        logs.retain(|log| !log.name.is_internal());
+        let catalog = self.catalog_of(source).await?;
+        let taken = later_schemas(&catalog, target, point).map(|log| log.number);
+        let mut logs = catalog.logs;
+        logs.retain(|log| !log.name.is_internal() && Some(log.number) != taken);
         let ids: Vec<_> =
             RestorePoint { logs, ..RestorePoint::default() }.required_partitions().collect();
         let (mut unread, mut offsets, mut last_ms) = (ids.len(), 0_u64, point.time_ms);
@@ -179,6 +194,20 @@ impl Backups {
         }
         Ok(LaterUploads { offsets: (unread == 0).then_some(offsets), last_ms })
     }
+}
+
+/// The log `_schemas`, if the restore takes all its uploaded records. Running producers have the ids of later schemas.
+/// A restore to an earlier time may be meant to undo a deletion.
+fn later_schemas<'a>(
+    catalog: &'a BackupCatalog,
+    target: RestoreTarget,
+    point: &RestorePoint,
+) -> Option<&'a LogEntry> {
+    let mut logs = catalog.logs.iter();
+    let log = logs.find(|log| log.settings.registry_owner() == RegistryOwner::Pyralog)?;
+    let is_replaced = point.logs.iter().any(|it| it.name == log.name && it.number != log.number);
+    let was_mirrored = point.mirrors.logs.get(&log.name).is_some_and(|it| it.stage.is_read_only());
+    (target == RestoreTarget::LastPoint && !is_replaced && !was_mirrored).then_some(log)
 }
 
 fn invalid(message: &str) -> ApiError {

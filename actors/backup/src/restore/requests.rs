@@ -100,13 +100,17 @@ impl Backups {
             };
         }
         let mut warnings = Vec::from_iter(check_is_backed_up(entry, &catalog)?);
-        if !directory.continues_cluster(cluster)
-            && !accepts_other_schemas
-            && name.as_str() != SCHEMAS_LOG
-        {
-            warnings.extend(self.compare_schemas(cluster, &catalog).await?);
+        if !directory.continues_cluster(cluster) && !accepts_other_schemas {
+            if new_name.as_str() == SCHEMAS_LOG {
+                self.shen.view().check_no_retired_schema_ids().await?;
+            } else if name.as_str() != SCHEMAS_LOG {
+                warnings.extend(self.compare_schemas(cluster, &catalog).await?);
+            }
         }
         warnings.extend(lost_denial(&directory, name.as_str(), new_name.as_str()));
+        if entry.settings.requires_schemas() && name != new_name {
+            warnings.push(format!("the log has pyralog.schema.required, so new values need a schema of the subject {new_name}-value"));
+        }
         let horizon_ms = self
             .clock
             .wall()
@@ -201,7 +205,7 @@ impl Backups {
             _ => self.begin_cluster_restore(source, target).await?,
         };
         let Some(point) = point else { return Ok(None) };
-        Ok(Some(self.describe_point(source, &point).await))
+        Ok(Some(self.describe_point(source, target, &point).await))
     }
 
     async fn begin_cluster_restore(
@@ -246,7 +250,14 @@ impl Backups {
         let Some((cluster, RestoreStage::Listing)) = self.directory().cluster_restore() else {
             return Ok(());
         };
-        let (catalog, point) = (self.catalog_of(cluster).await?, self.chosen_point(cluster).await?);
+        let (catalog, mut point) =
+            (self.catalog_of(cluster).await?, self.chosen_point(cluster).await?);
+        if let Some((point, log)) =
+            point.as_mut().zip(self.chosen_later_schemas(cluster, &catalog).await?)
+        {
+            point.logs.retain(|it| it.number != log.number);
+            point.logs.push(log.clone());
+        }
         let (admin, age_ms) = (self.shen.admin(), self.catalog_age_ms(cluster).await?);
         for step in missing_steps(&self.directory(), catalog, point, age_ms) {
             match step {

@@ -7,7 +7,7 @@ use pyralog_schemas::RegistryState;
 use pyralog_tier::BackupCatalog;
 
 impl Backups {
-    /// Returns a warning if this cluster has no registry yet.
+    /// If this cluster has no registry yet, it retires their ids, and returns a warning.
     ///
     /// # Errors
     /// `schemas-differ`; one of the logs cannot be read.
@@ -17,11 +17,7 @@ impl Backups {
         catalog: &BackupCatalog,
     ) -> Result<Option<String>, ApiError> {
         let Some(log) = catalog.find_log(SCHEMAS_LOG, None, false) else { return Ok(None) };
-        if self.shen.view().log(SCHEMAS_LOG).is_none() {
-            return Ok(Some(format!(
-                "that cluster has a schema registry; restore its log {SCHEMAS_LOG} too, before a schema is registered here"
-            )));
-        }
+
         let id = PartitionId::new(log.number.0, 0);
         let (folder, mut theirs) =
             (self.tier.bucket.cluster(cluster).partition(id), RegistryState::default());
@@ -35,6 +31,12 @@ impl Backups {
                 .iter()
                 .try_for_each(|batch| theirs.apply_batch(batch.header(), batch.bytes()))?;
         }
-        self.shen.schemas().check_has_all_of(theirs).await.map(|()| None)
+        if self.shen.view().log(SCHEMAS_LOG).is_none() {
+            self.shen.view().retire_schema_ids(theirs.last_id()).await?;
+            return Ok(Some(format!(
+                "that cluster has a schema registry; to read its values, restore its log {SCHEMAS_LOG} too, with --accept-other-schemas, before a schema is registered here"
+            )));
+        }
+        self.shen.schemas().check_has_all_of(theirs.into()).await.map(|()| None)
     }
 }

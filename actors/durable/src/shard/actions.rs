@@ -77,10 +77,12 @@ impl ActorTurn<'_> {
         pending.history.extras_mut().timers.retain(|timer| !ids.contains(&timer_id(timer.id)));
         let (outputs, effects) = (Vec::new(), Vec::new());
         let (change, now_ms) = (StateChange::Unchanged, shard.node.cluster_time_ms());
-        pending.add(
-            StoredDecision { change, reply: None, outputs, effects, fired: None, now_ms },
-            self.kind,
-        )?;
+        pending
+            .add(
+                StoredDecision { change, reply: None, outputs, effects, fired: None, now_ms },
+                self.kind,
+            )
+            .await?;
         commits.commit_or_fail(pending.finish().0).await.map(|()| dropped)
     }
 

@@ -205,10 +205,12 @@ impl ActorTurn<'_> {
             let time_ms = if has_key { shard.latest_now() } else { shard.now() };
             let reply = id.map(|id| CachedReply::new(id, time_ms, &reply));
             let mut pending = PendingCommit::new(shard, log, self.actor, history.clone());
-            pending.add(
-                StoredDecision { change, reply, outputs, effects, fired: None, now_ms },
-                self.kind,
-            )?;
+            pending
+                .add(
+                    StoredDecision { change, reply, outputs, effects, fired: None, now_ms },
+                    self.kind,
+                )
+                .await?;
             let (commit, next) = pending.finish();
             self.context
                 .commits

@@ -204,22 +204,25 @@ impl ActorTurn<'_> {
             fired,
             now_ms,
         };
-        let added = self.decide(turn).await.and_then(|decision| {
-            let DurableDecision { change, outputs, effects, after_commit, .. } = decision;
+        let added = async {
+            let DurableDecision { change, outputs, effects, after_commit, .. } =
+                self.decide(turn).await?;
             let is_empty =
                 change == StateChange::Unchanged && outputs.is_empty() && effects.is_empty();
             if !is_empty || fired.is_some() {
-                pending.add(stored(change, outputs, effects), self.kind)?;
+                pending.add(stored(change, outputs, effects), self.kind).await?;
             }
             aftermath.actions.extend(after_commit);
             Ok(())
-        });
-        let fault = match added {
+        };
+        let fault = match added.await {
             Err(error) if blames_message(&error) => error,
             added => return added,
         };
         let letter = self.dead_letter(command, response, &fault).await?;
-        pending.add(stored(StateChange::Unchanged, vec![letter.into()], Vec::new()), self.kind)?;
+        pending
+            .add(stored(StateChange::Unchanged, vec![letter.into()], Vec::new()), self.kind)
+            .await?;
         aftermath.dead_letters.push(fault);
         Ok(())
     }

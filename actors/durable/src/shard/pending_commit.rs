@@ -73,13 +73,16 @@ impl<'a> PendingCommit<'a> {
     }
 
     /// Adds a decision. After an error the commit is unchanged.
-    pub(super) fn add(
+    pub(super) async fn add(
         &mut self,
         decision: StoredDecision,
         kind: &dyn DurableKind,
     ) -> Result<(), ApiError> {
         let StoredDecision { change, mut reply, outputs, mut effects, fired, now_ms } = decision;
         let (node, mut history) = (&self.shard.node, self.history.clone());
+        if outputs.iter().any(|timed| timed.output.lacks_schema(&node.shen)) {
+            Box::pin(node.shen.schemas().catch_up_for_check()).await?;
+        }
         let mut outputs = route(&node.shen, self.actor, outputs)?;
         let bytes = effects.iter().map(ActorEffect::bytes).sum();
         check_size("the messages, timers and requests of the command", bytes, EFFECTS_BYTES_MAX)?;

@@ -168,9 +168,16 @@ impl RegistryRequest {
             .to_ascii_lowercase()
             .as_str()
         {
-            "" => false,
             "serialized" => true,
-            _ => return Err(RegistryCode::RequestInvalid.error("the only format is 'serialized'")),
+            "resolved"
+                if version.stored.schema.format == SchemaFormat::Avro
+                    && !version.stored.schema.references.is_empty() =>
+            {
+                return Err(RegistryCode::NotPermitted.error(
+                    "Pyralog's registry does not inline references; ask without format=resolved",
+                ));
+            }
+            _ => false,
         };
         let ShownVersion { version: SubjectVersion { subject, version, is_deleted, stored }, text } =
             self.session.show(version, is_serialized).await?;
@@ -199,7 +206,7 @@ impl RegistryRequest {
 /// Clients send empty objects and lists for what they do not use.
 pub fn has_content(value: &Value) -> bool {
     match value {
-        Value::Null => false,
+        Value::Null | Value::Bool(false) => false,
         Value::Array(items) => !items.is_empty(),
         Value::Object(fields) => fields.values().any(has_content),
         _ => true,

@@ -171,7 +171,12 @@ pub async fn register(request: RegistryRequest) -> Answered {
 pub async fn check(request: RegistryRequest) -> Answered {
     let (subject, schema) = (request.subject().to_owned(), request.schema()?.0);
     let reasons =
-        request.session.incompatibilities(subject, schema, request.any_version()?).await?;
+        match request.session.incompatibilities(subject, schema, request.any_version()?).await {
+            Err(error) if error.code == RegistryCode::SchemaInvalid && request.flag("verbose") => {
+                vec![error.message]
+            }
+            reasons => reasons?,
+        };
     Answer::of(&CompatibilityDocument {
         is_compatible: reasons.is_empty(),
         messages: request.flag("verbose").then_some(reasons),

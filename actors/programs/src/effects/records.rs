@@ -86,6 +86,11 @@ impl EffectHost {
         Ok(run_on(&services.main, operation(Arc::clone(services))).await?)
     }
 
+    pub(super) async fn catch_up_with_schemas(&mut self) -> Result<(), EffectFailure> {
+        let (services, schemas) = (&self.program.services, self.program.services.shen.schemas());
+        Ok(run_on(&services.main, async move { schemas.catch_up_for_check().await }).await?)
+    }
+
     /// The record is appended exactly once after the commit.
     pub(super) fn append_at_commit(&mut self, output: TimedOutput) -> EffectResult {
         check_output(&self.program.services, &output)?;

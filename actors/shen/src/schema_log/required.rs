@@ -28,7 +28,12 @@ impl SchemaLog {
         let is_quick =
             batches.iter().all(|(header, _)| header.compression() == Ok(Compression::None))
                 && batches.iter().map(|(_, batch)| batch.len()).sum::<usize>() <= QUICK_BYTES_MAX;
-        let (batches, of_log) = (batches.to_vec(), log.settings.schema_id().map(SchemaPointer::Id));
+        let is_unknown =
+            |id| !self.known().state().is_in_subject(SchemaPointer::Id(id), &subject_of(log));
+        if log.settings.schema_id().is_some_and(is_unknown) {
+            self.catch_up_for_check().await?;
+        }
+        let (batches, of_log) = (batches.to_vec(), self.schema_of_log(log));
         let collect = move || pointers_in(&batches, of_log);
         let pointers = match is_quick {
             true => collect(),
@@ -43,21 +48,32 @@ impl SchemaLog {
             pointers.iter().find(|pointer| !state.is_in_subject(**pointer, &subject))
         };
         if first_unknown().is_some() {
-            let unavailable =
-                |error| format!("the schema of a value cannot be checked now: {error}");
-            self.current()
-                .await
-                .map_err(|error| ApiError::new(ErrorCode::Unavailable, unavailable(error)))?;
+            self.catch_up_for_check().await?;
         }
-        first_unknown().map_or(Ok(()), |pointer| {
-            Err(refusal(log, &format!("a value names the schema {pointer}, which is not in it")))
+        first_unknown().map_or(Ok(()), |pointer| Err(other_schema(log, *pointer)))
+    }
+
+    fn schema_of_log(&self, log: &LogMetadata) -> Option<(i32, bool)> {
+        log.settings.schema_id().map(|id| (id, self.known().is_protobuf(id)))
+    }
+
+    /// Comes before a refusal by `check_known`, which is only final after it.
+    ///
+    /// # Errors
+    /// `unavailable`.
+    pub async fn catch_up_for_check(&self) -> Result<(), ApiError> {
+        self.current().await.map(drop).map_err(|error| {
+            ApiError::new(
+                ErrorCode::Unavailable,
+                format!("the schema of a value cannot be checked now: {error}"),
+            )
         })
     }
 
     /// Like the check of an append, for one value and with the schemas that are known now.
     ///
     /// # Errors
-    /// `schema-required` if the value names no schema. `schema-not-found` if a later call may know its schema.
+    /// `schema-required`.
     pub fn check_known(
         &self,
         log: &LogMetadata,
@@ -65,22 +81,22 @@ impl SchemaLog {
         headers: impl Iterator<Item = RecordHeader>,
     ) -> Result<(), ApiError> {
         let Some(value) = value.filter(|_| log.settings.requires_schemas()) else { return Ok(()) };
-        let pointer = SchemaPointer::of_record(value, &Vec::from_iter(headers))
-            .or(log.settings.schema_id().map(SchemaPointer::Id));
+        let pointer = SchemaPointer::of_value_in_log(
+            value,
+            &Vec::from_iter(headers),
+            self.schema_of_log(log),
+        );
         let pointer = pointer.ok_or_else(|| refusal(log, "the value names no schema"))?;
         match self.known().state().is_in_subject(pointer, &subject_of(log)) {
             true => Ok(()),
-            false => Err(ApiError {
-                code: ErrorCode::SchemaNotFound,
-                ..refusal(log, &format!("the schema {pointer} is not known in it"))
-            }),
+            false => Err(other_schema(log, pointer)),
         }
     }
 }
 
 fn pointers_in(
     batches: &[(BatchHeader, Bytes)],
-    of_log: Option<SchemaPointer>,
+    of_log: Option<(i32, bool)>,
 ) -> Result<BTreeSet<SchemaPointer>, String> {
     let mut pointers = BTreeSet::new();
     for (header, batch) in batches {
@@ -89,7 +105,7 @@ fn pointers_in(
         for (index, record) in records.enumerate() {
             let record = record.map_err(|error| error.to_string())?;
             let Some(value) = &record.value else { continue };
-            let pointer = SchemaPointer::of_record(value, &record.headers).or(of_log);
+            let pointer = SchemaPointer::of_value_in_log(value, &record.headers, of_log);
             pointers.insert(pointer.ok_or_else(|| format!("record {index} of a batch names no schema; use a serializer of a schema registry"))?);
             if pointers.len() > SCHEMAS_MAX {
                 return Err(format!("a batch names more than {SCHEMAS_MAX} schemas"));
@@ -101,6 +117,10 @@ fn pointers_in(
 
 fn subject_of(log: &LogMetadata) -> String {
     format!("{}-value", log.name)
+}
+
+fn other_schema(log: &LogMetadata, pointer: SchemaPointer) -> ApiError {
+    refusal(log, &format!("a value names the schema {pointer}, which is not in it"))
 }
 
 fn refusal(log: &LogMetadata, cause: &str) -> ApiError {

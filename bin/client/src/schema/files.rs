@@ -66,7 +66,9 @@ impl SchemaFileArguments {
         } else if path.metadata().is_ok_and(|it| it.len() > FILE_BYTES_MAX) {
             return Err(failed("a schema has at most 1 MiB".to_owned()));
         }
-        let text = read_text(path).map_err(|error| failed(error.to_string()))?;
+        let text = read_text(path).map_err(|error| {
+            failed(format!("{error}{}", invalid_position(path).unwrap_or_default()))
+        })?;
         let format = format.map_or_else(|| format_of(path, &text), Ok)?;
         let (mut given, mut imports) = (self.references.clone(), Vec::new());
         if format == SchemaFormat::Protobuf {
@@ -147,6 +149,14 @@ impl SchemaFile {
 }
 
 /// Avro schemas are often saved as `.json`.
+/// Where a file stops being UTF-8.
+fn invalid_position(path: &Path) -> Option<String> {
+    let bytes = std::fs::read(path).ok()?;
+    let valid = bytes.utf8_chunks().next().filter(|it| !it.invalid().is_empty())?.valid();
+    let column = valid.rsplit('\n').next()?.chars().count() + 1;
+    Some(format!(" (line {} column {column})", valid.matches('\n').count() + 1))
+}
+
 fn format_of(path: &Path, text: &str) -> Result<SchemaFormat, Failure> {
     let is_record = || text.parse::<serde_json::Value>().is_ok_and(|json| json["type"] == "record");
     match path.extension().unwrap_or_default().to_ascii_lowercase().to_str() {

@@ -47,8 +47,10 @@ fn write() -> (ColumnFileName, Bytes) {
     for offsets in [0..5, 5..12, 12..18] {
         writer.push(&rows(offsets, &stored_columns(&schema()))).unwrap();
     }
-    let ((bytes, checksum), fingerprint) =
-        (writer.finish(&Default::default()).unwrap(), columns_fingerprint(&schema(), None));
+    let ((bytes, checksum), fingerprint) = (
+        writer.finish(&Default::default()).unwrap(),
+        columns_fingerprint(&schema(), &Default::default(), None),
+    );
     let name = ColumnFileName {
         from: 0,
         to: 18,
@@ -127,7 +129,7 @@ fn the_fixture_of_version_1_is_read() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/v1");
     let entry = std::fs::read_dir(folder).unwrap().next().unwrap().unwrap();
     let name = ColumnFileName::parse(entry.file_name().to_str().unwrap()).unwrap();
-    assert_eq!(name.fingerprint, columns_fingerprint(&schema(), None));
+    assert_eq!(name.fingerprint, columns_fingerprint(&schema(), &Default::default(), None));
     check(&name, &std::fs::read(entry.path()).unwrap().into(), 0..18, &stored_columns(&schema()))
         .unwrap();
 }

@@ -11,6 +11,7 @@ const PROMOTED: MirrorStage = MirrorStage::Promoted { source_ends: Some(9) };
 
 fn create_mirror(name: &str) -> DirectoryCommand {
     let entry = MirrorEntry {
+        accepts_other_schemas: true,
         state: MirrorState::Running,
         created_ms: 1,
         source_cluster: "kafka".to_owned(),

@@ -112,7 +112,14 @@ impl Comparison<'_> {
             match [&field.name].into_iter().chain(&field.aliases).find_map(|name| written.get(name))
             {
                 Some(kind) => self.open.push((field.kind, *kind, path)),
-                None if field.default.is_some() => {}
+                None if field
+                    .default
+                    .as_ref()
+                    .is_some_and(|it| self.reader.can_have(field.kind, it)) => {}
+                None if field.default.is_some() => self.obstacles.add(
+                    &path,
+                    "the writer lacks it, and the reader's default does not have its type",
+                ),
                 None => {
                     self.obstacles.add(&path, "the writer lacks it, and the reader has no default")
                 }
@@ -125,6 +132,24 @@ impl AvroSchema {
     /// The name of a named type, or else its kind.
     pub(super) fn type_name(&self, index: usize) -> &str {
         self.named.get(&index).map_or(self.kind_name(index), |named| &named.name)
+    }
+
+    /// True if a default has the JSON type of this type. Any branch of a union counts, as since Avro 1.12.
+    fn can_have(&self, index: usize, default: &serde_json::Value) -> bool {
+        match (&self.types[index], self.kind_name(index)) {
+            (AvroType::Union(branches), _) => branches.iter().any(|it| self.can_have(*it, default)),
+            (AvroType::Enum(symbols), _) => symbols.iter().any(|symbol| default == symbol),
+            (_, "null") => default.is_null(),
+            (_, "boolean") => default.is_boolean(),
+            (_, "int" | "long") => default.as_f64().is_some_and(|it| it.fract() == 0.0),
+            (_, "float" | "double") => {
+                default.is_number()
+                    || matches!(default.as_str(), Some("NaN" | "Infinity" | "-Infinity"))
+            }
+            (_, "array") => default.is_array(),
+            (_, "map" | "record") => default.is_object(),
+            _ => default.is_string(),
+        }
     }
 
     /// The type without its logical type.

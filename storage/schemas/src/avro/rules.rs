@@ -4,10 +4,13 @@ use super::schema::{AvroSchema, AvroType, full_name, unqualified};
 use crate::json_text::{JsonText, unify_numbers};
 use crate::schema::quoted;
 use serde_json::{Map, Value};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const PRIMITIVES: [&str; 8] =
     ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
+
+const RESERVED: [&str; 9] =
+    ["name", "namespace", "aliases", "doc", "fields", "symbols", "size", "items", "values"];
 
 /// Checks a new schema. Defaults are not checked, because the usual libraries accept any.
 pub(crate) fn text_to_store(schema: &AvroSchema, json: &JsonText) -> Result<String, String> {
@@ -100,8 +103,61 @@ pub(crate) fn canonical_form(schema: &AvroSchema, json: &Value) -> String {
     json.to_string()
 }
 
+/// Like `canonical_form`, but equal whether a type comes from a reference or is written in place. The last text is the schema.
+pub(crate) fn resolved_form(schema: &AvroSchema, texts: &[&str]) -> Option<String> {
+    let (mut definitions, mut root) = (BTreeMap::new(), Value::Null);
+    for text in texts {
+        root = JsonText::parse(text).ok()?.value;
+        qualify(schema, &mut root, "");
+        take_definitions(&mut root, &mut definitions);
+    }
+    let (mut open, mut used) = (vec![root.clone()], Map::new());
+    while let Some(mut kind) = open.pop() {
+        open.extend(inner_types(&mut kind).map(Value::take));
+        if let Some((name, definition)) = kind.as_str().and_then(|it| definitions.remove_entry(it))
+        {
+            open.push(definition.clone());
+            used.insert(name, definition);
+        }
+    }
+    let mut form = Value::from(vec![root, used.into()]);
+    unify_numbers(&mut form);
+    form.sort_all_objects();
+    Some(form.to_string())
+}
+
+/// Replaces each named type by its name.
+fn take_definitions(kind: &mut Value, definitions: &mut BTreeMap<String, Value>) {
+    let name = defined_name(kind, "");
+    inner_types(kind).for_each(|inner| take_definitions(inner, definitions));
+    if let Some(name) = name {
+        definitions.insert(name.clone(), std::mem::replace(kind, name.into()));
+    }
+}
+
+fn inner_types(kind: &mut Value) -> impl Iterator<Item = &mut Value> {
+    let mut inner = Vec::new();
+    match kind {
+        Value::Array(branches) => inner.extend(branches),
+        Value::Object(parts) => {
+            for (key, part) in parts {
+                match (key.as_str(), part) {
+                    ("fields", Value::Array(fields)) => {
+                        inner.extend(fields.iter_mut().filter_map(|it| it.get_mut("type")))
+                    }
+                    ("items" | "values" | "type", part) => inner.push(part),
+                    _ => {}
+                }
+            }
+        }
+        _ => {}
+    }
+    inner.into_iter()
+}
+
 /// Writes all names in full, and all primitive types in short.
 fn qualify(schema: &AvroSchema, json: &mut Value, namespace: &str) {
+    remove_unused_attributes(json);
     let name = defined_name(json, namespace);
     match (&mut *json, name) {
         (Value::String(used), _) if !PRIMITIVES.contains(&used.as_str()) => {
@@ -136,6 +192,22 @@ fn qualify(schema: &AvroSchema, json: &mut Value, namespace: &str) {
             }
         }
         _ => {}
+    }
+}
+
+/// The library of Java drops these before its serializer sends a schema.
+fn remove_unused_attributes(json: &mut Value) {
+    let used: &[&str] = match json["type"].as_str() {
+        Some("record" | "error") => &["name", "namespace", "aliases", "doc", "fields"],
+        Some("enum") => &["name", "namespace", "aliases", "doc", "symbols"],
+        Some("fixed") => &["name", "namespace", "aliases", "doc", "size"],
+        Some("array") => &["items"],
+        Some("map") => &["values"],
+        _ => &[],
+    };
+    if let Value::Object(attributes) = json {
+        attributes
+            .retain(|key, _| !RESERVED.contains(&key.as_str()) || used.contains(&key.as_str()));
     }
 }
 

@@ -5,8 +5,8 @@ use crate::parsed::ParsedSchema;
 use crate::schema::quoted;
 use crate::state::{REFERENCES_MAX, VersionEntry, VersionStatus};
 use crate::{
-    ChosenVersion, RegistryCode, RegistryError, RegistryState, SchemaText, StoredSchema,
-    SubjectVersion,
+    ChosenVersion, RegistryCode, RegistryError, RegistryState, SchemaFormat, SchemaText,
+    StoredSchema, SubjectVersion,
 };
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -19,12 +19,14 @@ const NAME_BYTES_MAX: usize = 1_000;
 const CHECKED_BYTES_MAX: usize = 64 << 20;
 const REASONS_MAX: usize = 10;
 
-/// A valid schema. Its references have numbers, and its text is the one to store.
+/// A parsed schema. Its references have numbers, and its text is the one to store.
 pub(super) struct NewSchema<'a> {
     state: &'a RegistryState,
     schema: SchemaText,
     parsed: ParsedSchema,
     fingerprint: Uuid,
+    /// Why it can be no new version. Another registry may have stored it all the same.
+    pub(super) validity: Result<(), RegistryError>,
 }
 
 impl RegistryState {
@@ -44,7 +46,12 @@ impl RegistryState {
             .versions_in(subject, false)
             .next()
             .or_else(|| new.versions_in(subject, with_deleted).next());
-        found.ok_or_else(|| RegistryCode::SchemaNotFound.error("Schema not found"))
+        found.ok_or_else(|| {
+            new.validity
+                .clone()
+                .err()
+                .unwrap_or_else(|| RegistryCode::SchemaNotFound.error("Schema not found"))
+        })
     }
 
     /// Why the subject would refuse a schema. With `only`, the schema is compared with that version alone.
@@ -63,6 +70,7 @@ impl RegistryState {
             found => found.transpose()?,
         };
         let new = NewSchema::parse(self, schema)?;
+        new.validity.clone()?;
         Ok(match only {
             Some(version) => new.reasons(subject, [version]),
             None if new.versions_in(subject, false).next().is_some() => Vec::new(),
@@ -134,17 +142,19 @@ impl<'a> NewSchema<'a> {
             targets.push(entry.schema);
         }
         let source = state.source(&schema, &targets).map_err(invalid)?;
-        let parsed = ParsedSchema::parse(&source).map_err(invalid)?;
-        schema.text = parsed.text_to_store(&source).map_err(invalid)?;
+        let in_text = |cause| invalid(crate::json_text::with_position(cause, &given.text));
+        let parsed = ParsedSchema::parse(&source).map_err(in_text)?;
+        let text = parsed.text_to_store(&source);
+        let validity = text.map(|text| schema.text = text).map_err(in_text);
         // The text of a descriptor can be longer.
         if schema.text.len() > SCHEMA_BYTES_MAX {
             schema.text.clone_from(&given.text);
         }
         let fingerprint = state.fingerprint(&schema, &parsed, &targets);
-        Ok(NewSchema { state, schema, parsed, fingerprint })
+        Ok(NewSchema { state, schema, parsed, fingerprint, validity })
     }
 
-    /// The versions of a subject that have this schema, from the last one on.
+    /// The versions of a subject that have this schema, from the last one on. Equal ones come first.
     pub(super) fn versions_in(
         &self,
         subject: &str,
@@ -152,7 +162,41 @@ impl<'a> NewSchema<'a> {
     ) -> impl Iterator<Item = SubjectVersion> {
         let versions =
             self.state.versions(subject, with_deleted).unwrap_or_default().into_iter().rev();
-        versions.filter(|it| self.is_same_as(&it.stored))
+        let (same, others): (Vec<_>, Vec<_>) = versions.partition(|it| self.is_same_as(&it.stored));
+        let mut bytes_left = CHECKED_BYTES_MAX;
+        same.into_iter().chain(
+            others
+                .into_iter()
+                .filter(move |it| self.is_short_for(&it.stored, &mut bytes_left) == Some(true)),
+        )
+    }
+
+    /// A serializer knows no metadata, and that of Java writes the references of Avro in place.
+    fn is_short_for(&self, stored: &StoredSchema, bytes_left: &mut usize) -> Option<bool> {
+        let (own, other) = (&self.schema, &stored.schema);
+        let is_inlined = own.format == SchemaFormat::Avro
+            && own.references.is_empty()
+            && !other.references.is_empty();
+        if own.metadata.is_some()
+            || (other.format, &stored.rule_set) != (own.format, &None)
+            || !is_inlined && other.metadata.is_none()
+        {
+            return None;
+        }
+        let source = self.state.source_of(stored).ok()?;
+        *bytes_left = bytes_left.checked_sub(source.bytes() + own.text.len())?;
+        let parsed = ParsedSchema::parse(&source).ok()?;
+        if is_inlined {
+            return Some(
+                parsed.resolved_form(&source)?
+                    == self.parsed.resolved_form(&self.state.source(own, &[]).ok()?)?,
+            );
+        }
+        let bare = SchemaText { metadata: None, ..other.clone() };
+        Some(
+            self.state.fingerprint(&bare, &parsed, &self.state.targets_of(stored).ok()?)
+                == self.fingerprint,
+        )
     }
 
     /// A rule set may demand encryption, so a schema without it is another one.
@@ -237,7 +281,10 @@ impl<'a> NewSchema<'a> {
         let by_guid = self.state.by_guid.get(&self.fingerprint).copied();
         let in_subject =
             self.state.entries(subject, VersionStatus::Purged).map(|(_, entry)| entry.schema);
-        let mut known = in_subject.chain(by_guid).map(|position| &self.state.schemas[position]);
+        let mut known = in_subject
+            .chain(by_guid)
+            .chain(0..self.state.adopted)
+            .map(|position| &self.state.schemas[position]);
         match known.find(|it| it.context().is_empty() && self.is_same_as(it)) {
             Some(known) => Ok(Arc::clone(known)),
             None => Ok(self.with_id(next_id.ok_or_else(|| not_permitted("all ids are used"))?)),

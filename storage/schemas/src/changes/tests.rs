@@ -90,7 +90,7 @@ fn a_deleted_schema_returns_with_its_id() {
     );
     assert!(registry.state.versions_with(SchemaPointer::Id(2)).is_err());
     assert_eq!(registry.register("a", avro(r#""string""#), None), Ok((3, 1)));
-    registry.append(registry.state.skip_ids(2));
+    registry.append(registry.state.skip_ids(2, 0));
     assert_eq!(registry.register("c", avro(r#""null""#), None), Ok((200_004, 1)));
 }
 
@@ -155,6 +155,47 @@ fn what_pyralog_cannot_continue_is_not_adopted() {
 }
 
 #[test]
+fn an_adopted_schema_keeps_its_id_in_a_new_subject() {
+    let mut registry = Registry::default();
+    registry.append_foreign(
+        json!({"subject": "a", "version": 1, "id": 7, "schema": enumeration(&["A"]).text}),
+    );
+    registry.append(registry.state.skip_ids(1, 0));
+    assert_eq!(registry.register("b", enumeration(&["A"]), None), Ok((7, 1)));
+    let lax = enumeration(&["no-name"]);
+    registry.append_foreign(json!({"subject": "lax", "version": 1, "id": 6, "schema": lax.text}));
+    assert_eq!(registry.register("lax", lax.clone(), None), Ok((6, 1)));
+    assert_eq!(registry.register("new", lax, None), Err(SchemaInvalid));
+    registry.append_foreign(json!({"subject": "c", "version": 1, "id": 8, "schema": "{"}));
+    assert!(registry.state.obstacle_to_adoption().unwrap().contains("version 1 of 'c' is invalid"));
+}
+
+#[test]
+fn a_serializer_finds_a_version_without_its_references_and_metadata() {
+    let mut registry = Registry::default();
+    let owned = SchemaText {
+        metadata: Some(r#"{"properties":{"owner":"x"}}"#.into()),
+        ..enumeration(&["A"])
+    };
+    for (subject, stored) in [("e", owned), ("user", user_of("e"))] {
+        registry.register(subject, stored, None).unwrap();
+    }
+    let in_place = |symbols| avro(&format!("[{}]", enumeration(symbols).text));
+    assert_eq!(registry.register("e", enumeration(&["A"]), None), Ok((1, 1)));
+    assert_eq!(registry.register("user", in_place(&["A"]), None), Ok((2, 1)));
+    assert_eq!(registry.register("user", in_place(&["A", "B"]), None), Ok((3, 2)));
+}
+
+#[test]
+fn an_undefined_type_has_a_position() {
+    let error = Registry::default()
+        .state
+        .incompatibilities("s", &avro("[\n \"strng\"]"), None)
+        .unwrap_err();
+    assert!(error.message.ends_with("at line 2 column 2"), "{error}");
+}
+
+#[test]
 fn the_records_of_the_first_version_stay_readable() {
     let mut registry = Registry::default();
     registry.register("e", enumeration(&["A"]), None).unwrap();
@@ -191,7 +232,7 @@ fn the_records_of_the_first_version_stay_readable() {
             is_forced: false,
         })
         .unwrap();
-    registry.append(registry.state.skip_ids(1));
+    registry.append(registry.state.skip_ids(1, 0));
     let lines: String = registry
         .log
         .iter()

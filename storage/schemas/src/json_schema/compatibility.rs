@@ -1,6 +1,6 @@
 //! Decides whether a reader's schema accepts each value that a writer's schema allows. In doubt, it does not.
 //!
-//! As in Confluent's registry, a required property may be missing if it has a default, and `oneOf` is read as `anyOf`.
+//! As in Confluent's registry, a required property may be missing if it has a default, and the alternatives of a `oneOf` may overlap in part.
 
 use super::limits::{TypeSet, first_obstacle, values_of};
 use super::references::SchemaNode;
@@ -10,6 +10,18 @@ use std::collections::BTreeSet;
 
 const DEPTH_MAX: usize = 200;
 const CHOICES: [&str; 2] = ["anyOf", "oneOf"];
+/// These keywords apply further schemas to the same value.
+const IN_PLACE: [&str; 9] = [
+    "allOf",
+    "anyOf",
+    "oneOf",
+    "$ref",
+    "$dynamicRef",
+    "$recursiveRef",
+    "if",
+    "dependentSchemas",
+    "dependencies",
+];
 /// These constraints are only compared for equality. The keywords of one group act together.
 const UNCHECKED: [&[&str]; 11] = [
     &["not"],
@@ -21,15 +33,33 @@ const UNCHECKED: [&[&str]; 11] = [
     &["dependentSchemas"],
     &["$dynamicRef"],
     &["$recursiveRef"],
-    &["unevaluatedItems", "items", "prefixItems", "allOf", "anyOf", "oneOf", "$ref"],
     &[
-        "unevaluatedProperties",
-        "properties",
-        "patternProperties",
+        "unevaluatedItems",
+        "items",
+        "prefixItems",
+        "additionalItems",
+        "contains",
         "allOf",
         "anyOf",
         "oneOf",
         "$ref",
+        "if",
+        "then",
+        "else",
+    ],
+    &[
+        "unevaluatedProperties",
+        "properties",
+        "patternProperties",
+        "additionalProperties",
+        "dependentSchemas",
+        "allOf",
+        "anyOf",
+        "oneOf",
+        "$ref",
+        "if",
+        "then",
+        "else",
     ],
 ];
 
@@ -83,7 +113,9 @@ impl Comparison<'_> {
         while let Some(node) =
             open.pop().filter(|it| self.obstacles.spend(weight(it.value) + writer.schemas.len()))
         {
-            if writer.schemas.iter().all(|known| known.address() != node.address()) {
+            if node.is_only_reference() {
+                open.extend(node.target().and_then(Result::ok));
+            } else if writer.schemas.iter().all(|known| known.address() != node.address()) {
                 writer.schemas.push(node);
                 writer.types = writer.types.and(TypeSet::of(node.value));
                 writer.choices.extend(CHOICES.iter().filter_map(|keyword| node.get(keyword)));
@@ -134,6 +166,9 @@ impl Comparison<'_> {
             Ok(target) => target,
             Err(cause) => return self.refuse(path, cause),
         };
+        if let Some(target) = target.filter(|_| reader.is_only_reference()) {
+            return self.accepts(target, writer, path);
+        }
         if let Some(cause) = first_obstacle(reader.value, &writer.schemas, writer.types) {
             return self.refuse(path, cause);
         }
@@ -157,12 +192,20 @@ impl Comparison<'_> {
         writer: &Writer<'_>,
         path: &str,
     ) -> bool {
+        // A value that a new alternative accepts too is no longer valid.
+        let count = reader.list(keyword).count();
+        let may_overlap =
+            keyword == "oneOf" && writer.schemas.iter().all(|it| it.list(keyword).count() < count);
         reader.get(keyword).is_none()
             || writer.types.each().all(|(name, types)| {
                 let (reported, writer) = (self.obstacles.replace(Vec::new()), Writer { types, ..writer.clone() });
                 let mut alternatives = reader.list(keyword).filter(|it| !TypeSet::of(it.value).and(types).is_empty());
                 let is_found = alternatives.any(|alternative| self.accepts(alternative, &writer, path));
+                let is_twice = is_found && may_overlap && alternatives.any(|alternative| self.accepts(alternative, &writer, path));
                 let cause = self.obstacles.replace(reported).pop().map(|it| format!(" ({it:.500})")).unwrap_or_default();
+                if is_twice {
+                    return self.refuse(path, format!("two alternatives of the reader's 'oneOf' accept the writer's {name}"));
+                }
                 is_found || self.refuse(path, format!("no alternative of the reader's '{keyword}' accepts the writer's {name}{cause}"))
             })
     }
@@ -194,8 +237,7 @@ impl Comparison<'_> {
             return false;
         }
         // A pattern can allow a name that is not declared.
-        let others =
-            |it: &SchemaNode<'a>| it.get("additionalProperties").filter(|_| !has_patterns(it));
+        let others = |it: &SchemaNode<'a>| other_properties(*it).filter(|_| !has_patterns(it));
         let names = |it: &Value| {
             Vec::from_iter(
                 it["properties"].as_object().into_iter().flatten().map(|(name, _)| name.clone()),
@@ -207,7 +249,7 @@ impl Comparison<'_> {
             let own = reader
                 .get("properties")
                 .and_then(|all| all.get(&name))
-                .or(reader.get("additionalProperties"));
+                .or(other_properties(reader));
             let written = Vec::from_iter(writer.iter().filter_map(|it| {
                 it.get("properties").and_then(|all| all.get(&name)).or(others(it))
             }));
@@ -217,15 +259,16 @@ impl Comparison<'_> {
             let mut causes = self.obstacles.replace(reported).into_iter();
             is_accepted &= is_readable
                 || match (written.is_empty(), *own.value == false) {
+                    (true, _) if writer.iter().any(|it| has_patterns(it) || it.get("unevaluatedProperties").is_some()) => self.refuse(&path, "the writer does not declare it, and its values cannot be checked"),
                     (true, _) => self.refuse(&path, "the writer may give it any value, because it lacks \"additionalProperties\": false"),
                     (_, true) => self.refuse(&path, "the reader does not allow it"),
                     _ => causes.next().is_some_and(|cause| self.refuse("", cause)),
                 };
         }
         let written = writer.iter().filter_map(|it| {
-            if has_patterns(&reader) { it.get("additionalProperties") } else { others(it) }
+            if has_patterns(&reader) { other_properties(*it) } else { others(it) }
         });
-        let own = reader.get("additionalProperties");
+        let own = other_properties(reader);
         own.is_none_or(|own| {
             self.accepts_all(
                 own,
@@ -268,6 +311,7 @@ impl Comparison<'_> {
             })
         };
         reader.get(group[0]).is_none()
+            || group[0] == "unevaluatedProperties" && other_properties(reader).is_some()
             || writer.iter().any(&mut is_equal)
             || self.refuse(path, format!("the change of '{}' cannot be checked", group[0]))
     }
@@ -298,6 +342,14 @@ impl Comparison<'_> {
     }
 }
 
+/// The schema of the properties that are not declared. `unevaluatedProperties` means that too, if no other schema applies in place.
+fn other_properties(object: SchemaNode<'_>) -> Option<SchemaNode<'_>> {
+    let is_alone = || IN_PLACE.iter().all(|keyword| object.value.get(keyword).is_none());
+    object
+        .get("additionalProperties")
+        .or_else(|| object.get("unevaluatedProperties").filter(|_| is_alone()))
+}
+
 /// The steps for one look at a schema.
 fn weight(schema: &Value) -> usize {
     let names = schema["properties"].as_object().map_or(0, |all| all.len())
@@ -307,9 +359,9 @@ fn weight(schema: &Value) -> usize {
 
 /// The schemas of the first items, and that of all later ones.
 fn tuple_of(array: SchemaNode<'_>) -> (&[Value], Option<SchemaNode<'_>>) {
-    match (&array.value["prefixItems"], &array.value["items"]) {
+    match (array.get("prefixItems").map(|it| it.value), &array.value["items"]) {
         (_, Value::Array(first)) => (first, array.get("additionalItems")),
-        (Value::Array(first), _) => (first, array.get("items")),
+        (Some(Value::Array(first)), _) => (first, array.get("items")),
         _ => (&[], array.get("items")),
     }
 }

@@ -118,7 +118,7 @@ pub(super) fn first_obstacle(
         let Some(own) = bound(reader, keyword, *side).filter(|_| types.has(kind)) else {
             return false;
         };
-        let implied = (*kind != "number" && *side == Ordering::Less).then_some((0.0, 0));
+        let implied = (*kind != "number" && *side == Ordering::Less).then_some(((0.0, 0), 0));
         let mut written =
             writer.iter().filter_map(|it| bound(it.value, keyword, *side)).chain(implied);
         !written.any(|it| it.partial_cmp(&own) != Some(*side))
@@ -149,7 +149,7 @@ pub(super) fn first_obstacle(
 }
 
 /// The limit, and a step to its inside if it is exclusive. Draft 4 has a boolean for that, and later ones a number.
-fn bound(schema: &Value, keyword: &str, side: Ordering) -> Option<(f64, i8)> {
+fn bound(schema: &Value, keyword: &str, side: Ordering) -> Option<((f64, i128), i8)> {
     let exclusive = match keyword {
         "minimum" => &schema["exclusiveMinimum"],
         "maximum" => &schema["exclusiveMaximum"],
@@ -157,7 +157,13 @@ fn bound(schema: &Value, keyword: &str, side: Ordering) -> Option<(f64, i8)> {
     };
     let inside = -(side as i8);
     let plain =
-        schema[keyword].as_f64().map(|limit| (limit, if *exclusive == true { inside } else { 0 }));
-    let limits = plain.into_iter().chain(exclusive.as_f64().map(|limit| (limit, inside)));
+        exact(&schema[keyword]).map(|limit| (limit, if *exclusive == true { inside } else { 0 }));
+    let limits = plain.into_iter().chain(exact(exclusive).map(|limit| (limit, inside)));
     limits.reduce(|one, other| if one.partial_cmp(&other) == Some(side) { other } else { one })
+}
+
+/// The number, and what a large integer loses as a double.
+fn exact(number: &Value) -> Option<(f64, i128)> {
+    let near = number.as_f64()?;
+    Some((near, number.as_number()?.as_i128().map_or(0, |whole| whole - near as i128)))
 }

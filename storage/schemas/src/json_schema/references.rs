@@ -5,6 +5,21 @@ use crate::json_text::JsonText;
 use crate::schema::quoted;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+/// Stands for the schema of any draft. `not` is only compared for equality, so no other schema counts as a part of it.
+static METASCHEMA: LazyLock<Value> =
+    LazyLock::new(|| serde_json::json!({"not": {"const": "a schema"}}));
+
+const AFTER_DRAFT_7: [&str; 7] = [
+    "unevaluatedProperties",
+    "unevaluatedItems",
+    "dependentRequired",
+    "dependentSchemas",
+    "minContains",
+    "maxContains",
+    "prefixItems",
+];
 
 pub(super) struct Document {
     /// The name of the reference.
@@ -19,6 +34,8 @@ pub(super) struct Document {
 pub(super) struct SchemaNode<'a> {
     documents: &'a [Document],
     document: usize,
+    /// The innermost schema around it that has an `$id`.
+    base: &'a Value,
     pub(super) value: &'a Value,
 }
 
@@ -54,16 +71,20 @@ fn collect_names(schema: &Value, path: &mut Vec<usize>, named: &mut BTreeMap<Str
 
 impl<'a> SchemaNode<'a> {
     pub(super) fn root(documents: &'a [Document], document: usize) -> SchemaNode<'a> {
-        SchemaNode { documents, document, value: &documents[document].json.value }
+        let value = &documents[document].json.value;
+        SchemaNode { documents, document, base: value, value }
     }
 
     /// Another schema of the same document.
     pub(super) fn at(self, value: &'a Value) -> SchemaNode<'a> {
-        SchemaNode { value, ..self }
+        let has_id = value["$id"].as_str().is_some_and(|id| !id.starts_with('#'));
+        SchemaNode { value, base: if has_id { value } else { self.base }, ..self }
     }
 
+    /// A keyword of a later draft has no effect.
     pub(super) fn get(self, keyword: &str) -> Option<SchemaNode<'a>> {
-        Some(self.at(self.value.get(keyword)?))
+        let value = self.value.get(keyword)?;
+        (!AFTER_DRAFT_7.contains(&keyword) || !self.is_up_to_draft_7()).then(|| self.at(value))
     }
 
     pub(super) fn list(self, keyword: &str) -> impl Iterator<Item = SchemaNode<'a>> + use<'a> {
@@ -73,6 +94,16 @@ impl<'a> SchemaNode<'a> {
     /// Equal only for the same place in the same document.
     pub(super) fn address(self) -> usize {
         std::ptr::from_ref(self.value).addr()
+    }
+
+    /// Up to draft 7, the keywords beside a `$ref` have no effect.
+    pub(super) fn is_only_reference(self) -> bool {
+        self.value["$ref"].is_string() && self.is_up_to_draft_7()
+    }
+
+    fn is_up_to_draft_7(self) -> bool {
+        let draft = self.documents[self.document].json.value["$schema"].as_str();
+        draft.is_some_and(|it| it.contains("/draft-0"))
     }
 
     /// The schema that its `$ref` names. `None` without that keyword.
@@ -89,16 +120,22 @@ impl<'a> SchemaNode<'a> {
 
     fn resolve(self, url: &str) -> Option<SchemaNode<'a>> {
         let (file, fragment) = url.split_once('#').unwrap_or((url, ""));
-        let start = if file.is_empty() {
-            SchemaNode::root(self.documents, self.document)
-        } else {
-            self.find_file(file)?
-        };
         let fragment = percent_encoding::percent_decode_str(fragment).decode_utf8().ok()?;
-        Some(start.at(match fragment.is_empty() || fragment.starts_with('/') {
-            true => start.value.pointer(&fragment)?,
-            false => self.documents[start.document].find(&format!("#{fragment}"))?,
-        }))
+        let within = |start: SchemaNode<'a>| {
+            Some(start.at(match fragment.is_empty() || fragment.starts_with('/') {
+                true => start.value.pointer(&fragment)?,
+                false => self.documents[start.document].find(&format!("#{fragment}"))?,
+            }))
+        };
+        if file.is_empty() {
+            // Generators write an `$id` into each schema, and still mean the root.
+            return within(self.at(self.base))
+                .or_else(|| within(SchemaNode::root(self.documents, self.document)));
+        }
+        let is_metaschema = file.contains("://json-schema.org/draft");
+        self.find_file(file)
+            .and_then(within)
+            .or_else(|| is_metaschema.then(|| self.at(&METASCHEMA)))
     }
 
     /// A reference can be named by its whole URL, or by a path that is relative to any document.

@@ -44,6 +44,16 @@ fn avro_follows_the_rules_of_resolution() {
         (record(json!([{"name": "b", "aliases": ["a"], "type": "int"}])), list("int"), ""),
         (json!("int"), json!(["null", "int"]), "null cannot be read"),
         (
+            record(json!([{"name": "a", "type": ["null", "int"], "default": "null"}])),
+            record(json!([])),
+            "does not have its type",
+        ),
+        (
+            record(json!([{"name": "a", "type": ["null", "int"], "default": 1}])),
+            record(json!([])),
+            "",
+        ),
+        (
             json!({"type": "enum", "name": "E", "symbols": ["A"]}),
             json!({"type": "enum", "name": "E", "symbols": ["A", "B"]}),
             "symbol 'B'",
@@ -91,6 +101,11 @@ fn protobuf_keeps_its_wire_format() {
             "message M { map<string, int32> m = 1; }",
             "cannot be read as float",
         ),
+        (
+            "message M { oneof p { int32 a = 1; } }",
+            "message M { oneof o { int32 a = 1; int32 b = 2; } }",
+            "oneof lacks",
+        ),
         ("message M { }", "message M { message N { } }", "lacks the message 'M.N'"),
         ("package a; message M { }", "package b; message M { }", "package"),
     ] {
@@ -102,6 +117,8 @@ fn protobuf_keeps_its_wire_format() {
 fn a_json_reader_accepts_all_that_its_writer_allows() {
     let object = |properties: Value, is_open: bool| json!({"type": "object", "properties": properties, "additionalProperties": is_open});
     let tree = |kind| json!({"$ref": "#/$defs/t", "$defs": {"t": {"properties": {"v": {"type": kind}, "c": {"items": {"$ref": "#/$defs/t"}}}}}});
+    const DRAFT_7: &str = "http://json-schema.org/draft-07/schema#";
+    let bundle = |kind| json!({"$ref": "urn:a", "$defs": {"t": {}, "a": {"$id": "urn:a", "$ref": "#/$defs/t", "$defs": {"t": {"type": kind}}}}});
     let (text, nullable) =
         (json!({"type": "string"}), json!({"oneOf": [{"type": "null"}, {"type": "string"}]}));
     for (reader, writer, cause) in [
@@ -130,6 +147,34 @@ fn a_json_reader_accepts_all_that_its_writer_allows() {
             "type",
         ),
         (json!({"not": text}), json!({"not": {"type": "null"}}), "'not' cannot be checked"),
+        (
+            json!({"properties": {"a": text}, "unevaluatedProperties": false}),
+            json!({"unevaluatedProperties": false}),
+            "",
+        ),
+        (
+            json!({"properties": {"a": text}}),
+            json!({"$schema": "http://json-schema.org/draft-07/schema#", "unevaluatedProperties": false}),
+            "any value",
+        ),
+        (
+            json!({"unevaluatedProperties": false}),
+            json!({"unevaluatedProperties": false, "additionalProperties": text}),
+            "additionalProperties",
+        ),
+        (
+            json!({"oneOf": [{"type": "integer"}, {"type": "number"}]}),
+            json!({"oneOf": [{"type": "integer"}]}),
+            "two alternatives",
+        ),
+        (json!({"maximum": i64::MAX - 200}), json!({"maximum": i64::MAX}), "'maximum'"),
+        (
+            json!({"type": "string", "maxLength": 3}),
+            json!({"$schema": DRAFT_7, "$ref": "#/definitions/s", "maxLength": 3, "definitions": {"s": text}}),
+            "'maxLength'",
+        ),
+        (bundle("integer"), bundle("string"), "type string"),
+        (json!({"$ref": DRAFT_7}), text.clone(), "cannot be checked"),
     ] {
         check(SchemaFormat::Json, &reader.to_string(), &writer.to_string(), cause);
     }
@@ -155,8 +200,29 @@ fn spellings_of_one_avro_schema_are_equal() {
     let saved = "\u{feff}// An order.\r\n{\"name\": \"R\", \"namespace\": \"a\", /* \" */ \"type\": \"record\",
         \"fields\": [{\"type\": [{\"type\": \"double\"}, \"R\"], \"default\": 1.0, \"name\": \"f\"}]}";
     assert_eq!(form(saved), base);
+    assert_eq!(
+        form(r#"{"type":"array","name":"a","doc":"d","items":"int"}"#),
+        form(r#"{"type":"array","items":"int"}"#)
+    );
     assert_ne!(form(&with(r#"{"name":"f","type":["double","a.R"],"default":2}"#)), base);
     assert_ne!(form(r#"{"type":"int","logicalType":"date"}"#), form(r#""int""#));
+}
+
+#[test]
+fn options_that_no_file_defines_still_tell_schemas_apart() {
+    let form = |option: &str| {
+        parse(SchemaFormat::Protobuf, &format!("message M {{ optional int32 a = 1 [{option}]; }}"))
+            .unwrap()
+            .canonical_form()
+    };
+    let of_connect = |kind| {
+        form(&format!(
+            "(confluent.field_meta) = {{ params: [ {{ key: 'connect.type', value: '{kind}' }} ] }}"
+        ))
+    };
+    assert_eq!(of_connect("int8"), of_connect("int8"));
+    assert_ne!(of_connect("int8"), of_connect("int16"));
+    assert_ne!(form("(meta).tags = ['A', 'B']"), form("(meta).tags = ['A']"));
 }
 
 #[test]
@@ -180,6 +246,7 @@ fn an_invalid_schema_is_refused_with_its_cause() {
             r#"{"items": {"$ref": "https://example.com/a.json"}}"#.to_owned(),
             "no URL is fetched",
         ),
+        (SchemaFormat::Protobuf, "message M {\n".to_owned(), "line 2 column 1"),
         (Json, "7".to_owned(), "must be an object"),
     ] {
         let error = parse(format, &text).err().unwrap();

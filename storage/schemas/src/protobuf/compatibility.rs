@@ -61,7 +61,10 @@ fn compare_presence(
             obstacles.add(field.full_name(), "the reader requires it, and the writer does not");
         }
     }
-    let oneofs = BTreeSet::from_iter(own.oneofs().map(|it| it.name().to_owned()));
+    // A oneof that is renamed still has some of its members.
+    let members = own.fields().filter(|it| oneof_of(it).is_some());
+    let renamed = members.filter_map(|it| oneof_of(&written.get_field(it.number())?));
+    let oneofs = BTreeSet::from_iter(own.oneofs().chain(renamed).map(|it| it.name().to_owned()));
     for field in written.fields().filter(|it| own.get_field(it.number()).is_none()) {
         if field.is_required() {
             obstacles.add(field.full_name(), "the writer requires it, and the reader lacks it");

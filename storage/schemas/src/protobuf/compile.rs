@@ -1,16 +1,18 @@
 //! Compiles a file and its imports. No path is ever opened. The limits keep the compiler's stack, memory and time small.
 
 use super::builtin::builtin_text;
-use crate::json_text::{Piece, pieces};
+use super::options::{without_custom_options, without_option_lists};
+use crate::json_text::{Piece, pieces, position_after};
 use crate::parsed::SourceFile;
 use crate::schema::quoted;
+use crate::state::REFERENCES_MAX;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto};
 use prost_reflect::{DynamicMessage, FileDescriptor, MessageDescriptor, ReflectMessage};
 use protox::file::{File, FileResolver, GoogleFileResolver};
 use protox::{Compiler, Error};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of the file itself. Clients replace it.
 const OWN_NAME: &str = "default";
@@ -36,32 +38,67 @@ impl FileResolver for GivenFiles {
     }
 }
 
-pub(super) fn compile(text: &str, imports: &[SourceFile<'_>]) -> Result<FileDescriptor, String> {
-    let mut files = BTreeMap::new();
+/// If the custom options had to be left out, this also returns bytes that differ with them.
+pub(super) fn compile(
+    text: &str,
+    imports: &[SourceFile<'_>],
+) -> Result<(FileDescriptor, Vec<u8>), String> {
+    let mut files = Vec::new();
     for SourceFile { name, text } in imports {
         let in_import = |cause| format!("in the import {}: {cause}", quoted(name));
-        // Two versions of an import cannot both be loaded. Direct references come after those of other files.
-        files.insert(
-            (*name).to_owned(),
-            without_positions(parse_file(name, text).map_err(in_import)?),
-        );
+        files.push(without_positions(parse_file(name, text).map_err(in_import)?));
     }
     let own = parse_file(OWN_NAME, text)?;
-    let link = |own: File| {
-        let files = files.clone().into_iter().chain([(OWN_NAME.to_owned(), own)]);
+    files.extend(stand_ins(&files, &own));
+    let link = |imports: &[File], own: File| {
+        // Two versions of an import cannot both be loaded. Direct references come after those of other files.
+        let files = imports.iter().cloned().chain([own]).map(|it| (it.name().to_owned(), it));
         let mut compiler = Compiler::with_file_resolver(GivenFiles(files.collect()));
         compiler.open_file(OWN_NAME).map(|compiler| compiler.descriptor_pool())
     };
-    let pool = link(without_positions(own.clone())).map_err(|error| {
-        match text.len() <= POSITIONS_BYTES_MAX {
-            true => describe(&link(own).err().unwrap_or(error)),
-            false => describe(&error),
-        }
+    // Other registries accept options that no file defines.
+    let (bare, mut unresolved) = (without_positions(own.clone()), Vec::new());
+    let linked = link(&files, bare.clone()).or_else(|_| {
+        files = files.drain(..).map(|it| without_custom_options(it).0).collect();
+        link(&files, bare.clone()).or_else(|error| {
+            let without;
+            (without, unresolved) = without_custom_options(bare);
+            link(&files, without).or(Err(error))
+        })
+    });
+    let pool = linked.map_err(|error| match text.len() <= POSITIONS_BYTES_MAX {
+        true => describe(&link(&files, own).err().unwrap_or(error)),
+        false => describe(&error),
     })?;
     match pool.all_messages().find(|message| message.is_map_entry() && !is_valid_entry(message)) {
         Some(entry) => Err(format!("{} is no entry of a map", quoted(entry.full_name()))),
-        None => Ok(pool.get_file_by_name(OWN_NAME).expect("it was compiled")),
+        None => Ok((pool.get_file_by_name(OWN_NAME).expect("it was compiled"), unresolved)),
     }
+}
+
+/// Other registries accept a reference whose name is not the path of its import. A file with that path then imports it.
+fn stand_ins(imports: &[File], own: &File) -> Vec<File> {
+    let all = || imports.iter().chain([own]).map(File::file_descriptor_proto);
+    let imported = BTreeSet::from_iter(all().flat_map(|it| &it.dependency).map(String::as_str));
+    let mut known = BTreeSet::from_iter(all().map(FileDescriptorProto::name));
+    let (mut misnamed, mut stand_ins) = (BTreeSet::new(), Vec::new());
+    // A file comes after its references, so no stand-in imports the file that needs it.
+    for file in all() {
+        for path in file.dependency.iter().filter(|it| !super::is_builtin_import(it)) {
+            if !misnamed.is_empty() && stand_ins.len() < REFERENCES_MAX && known.insert(path) {
+                stand_ins.push(File::from(FileDescriptorProto {
+                    name: Some(path.clone()),
+                    dependency: misnamed.iter().cloned().collect(),
+                    public_dependency: (0..misnamed.len() as i32).collect(),
+                    ..FileDescriptorProto::default()
+                }));
+            }
+        }
+        if !imported.contains(file.name()) {
+            misnamed.insert(file.name().to_owned());
+        }
+    }
+    stand_ins
 }
 
 /// The paths that the text of a file imports.
@@ -84,7 +121,14 @@ fn parse_file(name: &str, text: &str) -> Result<File, String> {
         decode_file(name, text.trim())?
     } else {
         check_text(text)?;
-        File::from_source(name, text).map_err(|error| describe(&error))?
+        File::from_source(name, &without_option_lists(text)).map_err(|error| {
+            match describe(&error) {
+                cause if cause.ends_with("end of file") => {
+                    format!("{cause} {}", position_after(text))
+                }
+                cause => cause,
+            }
+        })?
     };
     check_limits(file.file_descriptor_proto())?;
     Ok(file)

@@ -8,7 +8,7 @@ use super::layout::{
 };
 use super::wire::{self, WireType};
 use crate::limited_json::{DEPTH_MAX, LimitedJson};
-use chrono::DateTime;
+use chrono::{DateTime, NaiveDate};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -89,6 +89,17 @@ impl<'a> Conversion<'a> {
                 let text = crate::limited_json::decimal(&nanos.to_be_bytes(), 9)?;
                 self.json
                     .quoted(format_args!("{}s", text.trim_end_matches('0').trim_end_matches('.')))
+            }
+            MessageForm::Date => {
+                let [year, month, day] =
+                    [0, 1, 2].map(|field| self.last_number(&all, field).unwrap_or(0) as u32);
+                // A part of 0 is not specified.
+                match NaiveDate::from_ymd_opt(year as i32, month, day)
+                    .filter(|_| (1..=9_999).contains(&year))
+                {
+                    Some(date) => self.json.quoted(format_args!("{date}")),
+                    None => self.object(message, all.clone(), is_root, depth_left),
+                }
             }
             MessageForm::Decimal => {
                 let digits = self.of_field(&all, 0).last().map_or(&[][..], |at| self.content(at));
@@ -190,6 +201,11 @@ impl<'a> Conversion<'a> {
                 self.json.raw(key)?;
                 self.field(field, own.clone(), depth_left)?;
             }
+        }
+        for (key, default) in message.later_defaults.iter().filter(|_| is_root) {
+            self.json.raw(std::mem::replace(&mut separator, ","))?;
+            self.json.raw(key)?;
+            self.json.raw(default)?;
         }
         self.json.raw("}")
     }

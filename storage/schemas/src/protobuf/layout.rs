@@ -5,7 +5,7 @@ use crate::limited_json::LimitedJson;
 use crate::schema::quoted;
 use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, Value};
 use pyralog_model::{ColumnKind, SchemaColumn};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub(crate) struct ProtobufLayout {
@@ -20,9 +20,11 @@ pub(crate) struct ProtobufLayout {
 
 #[derive(Debug)]
 pub(super) struct MessageLayout {
-    name: String,
+    pub(super) name: String,
     /// By number.
     pub(super) fields: Vec<FieldLayout>,
+    /// The JSON for each key that only later versions have.
+    pub(super) later_defaults: BTreeMap<String, Vec<u8>>,
     pub(super) oneofs: usize,
     pub(super) form: MessageForm,
     nested: Vec<usize>,
@@ -40,12 +42,13 @@ pub(super) enum MessageForm {
     Timestamp,
     Duration,
     Decimal,
+    Date,
 }
 
 #[derive(Debug)]
 pub(super) struct FieldLayout {
     pub(super) number: u32,
-    name: String,
+    pub(super) name: String,
     /// The name in JSON, with the colon.
     pub(super) key: String,
     /// The keys of its names in later versions.
@@ -93,19 +96,21 @@ struct LayoutBuilder {
 
 impl ProtobufLayout {
     pub(super) fn new(file: &FileDescriptor) -> ProtobufLayout {
+        // A file without messages stands for its public import, as in Confluent's deserializer.
+        let file = file
+            .public_dependencies()
+            .next()
+            .filter(|_| file.messages().len() == 0)
+            .unwrap_or_else(|| file.clone());
         let mut builder = LayoutBuilder::default();
         builder.layout.top = file.messages().map(|message| builder.number(message)).collect();
         while let Some(message) = builder.met.get(builder.layout.messages.len()).cloned() {
             let message = builder.message(&message);
-            let absent_bytes = |field: &FieldLayout| match &field.shape {
-                FieldShape::Single(json) => field.key.len() + json.len() + 1,
-                FieldShape::List | FieldShape::Map => field.key.len() + 3,
-            };
             // Later names can double it.
             builder.layout.implied_bytes = builder
                 .layout
                 .implied_bytes
-                .max(2 * message.fields.iter().map(absent_bytes).sum::<usize>());
+                .max(2 * message.fields.iter().map(FieldLayout::absent_bytes).sum::<usize>());
             builder.layout.messages.push(message);
         }
         builder.layout
@@ -132,35 +137,6 @@ impl ProtobufLayout {
             .iter()
             .position(|it| it.name == name)
             .or_else(|| self.messages.iter().position(ends_with))
-    }
-
-    /// Gives each field the names that its number has in a later version, if they are columns. Returns them for a digest.
-    pub(crate) fn add_later_names(
-        &mut self,
-        later: &ProtobufLayout,
-        columns: &BTreeSet<String>,
-    ) -> String {
-        let later = BTreeMap::from_iter(later.messages.iter().map(|it| (&it.name, it)));
-        let mut added = String::new();
-        for message in &mut self.messages {
-            let mut keys: BTreeSet<String> = message
-                .fields
-                .iter()
-                .flat_map(|it| it.later_keys.iter().chain([&it.key]))
-                .cloned()
-                .collect();
-            for renamed in later.get(&message.name).into_iter().flat_map(|it| &it.fields) {
-                if let Ok(position) =
-                    message.fields.binary_search_by_key(&renamed.number, |it| it.number)
-                    && columns.contains(&renamed.name)
-                    && keys.insert(renamed.key.clone())
-                {
-                    message.fields[position].later_keys.push(renamed.key.clone());
-                    added += &format!("{}.{} is {};", message.name, renamed.name, renamed.number);
-                }
-            }
-        }
-        added
     }
 
     pub(crate) fn columns(&self, name: Option<&str>) -> Result<Vec<SchemaColumn>, String> {
@@ -190,6 +166,7 @@ impl ProtobufLayout {
             FieldKind::Double => ColumnKind::Double,
             FieldKind::Message(index) => match &self.messages[index] {
                 MessageLayout { form: MessageForm::Timestamp, .. } => ColumnKind::TimestampTz,
+                MessageLayout { form: MessageForm::Date, .. } => ColumnKind::Date,
                 MessageLayout { form: MessageForm::Wrapper, fields, .. }
                     if !matches!(fields[0].kind, FieldKind::Message(_)) =>
                 {
@@ -198,6 +175,16 @@ impl ProtobufLayout {
                 _ => ColumnKind::Text,
             },
             FieldKind::String | FieldKind::Bytes | FieldKind::Enum(_) => ColumnKind::Text,
+        }
+    }
+}
+
+impl FieldLayout {
+    /// The size of its JSON if the value lacks it.
+    pub(super) fn absent_bytes(&self) -> usize {
+        match &self.shape {
+            FieldShape::Single(json) => self.key.len() + json.len() + 1,
+            FieldShape::List | FieldShape::Map => self.key.len() + 3,
         }
     }
 }
@@ -218,6 +205,7 @@ impl LayoutBuilder {
             form: form_of(message, &fields),
             oneofs: fields.iter().filter_map(|field| Some(field.oneof? + 1)).max().unwrap_or(0),
             nested: message.child_messages().map(|nested| self.number(nested)).collect(),
+            later_defaults: BTreeMap::new(),
             fields,
         }
     }
@@ -327,6 +315,7 @@ fn form_of(message: &MessageDescriptor, fields: &[FieldLayout]) -> MessageForm {
         {
             MessageForm::Wrapper
         }
+        ("google.type", "Date") if has(&[Int32, Int32, Int32]) => MessageForm::Date,
         ("confluent.type", "Decimal") if has(&[Bytes, Uint32, Int32]) => MessageForm::Decimal,
         _ => MessageForm::Object,
     }

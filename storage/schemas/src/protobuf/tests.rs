@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::SchemaFormat;
+use crate::parsed::SourceFile;
 use proptest::prelude::*;
 
 const EVERYTHING: &str = r#"
@@ -178,4 +179,78 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn a_later_version_gives_names_and_defaults() {
+    let layout = |fields: &str| {
+        parse(&format!("syntax = 'proto3'; import 'google/type/date.proto'; enum E {{ X = 0; }} message M {{ {fields} }}")).unwrap().layout()
+    };
+    let columns = ["a", "b", "e"].map(str::to_owned).into();
+    for (later, expected) in [
+        ("string b = 1;", r#"{"a":"o","b":"o"}"#),
+        ("string b = 1; string a = 2; E e = 3;", r#"{"b":"o","a":"","e":"X"}"#),
+        ("string a = 2; optional int32 b = 3;", r#"{"a":"o"}"#),
+    ] {
+        let mut writer = layout("string a = 1;");
+        writer.resolve(&layout(later), &columns);
+        assert_eq!(convert(&writer, b"\x0a\x01o").unwrap(), expected);
+    }
+    for (newest, expected) in [
+        ("string b = 2;", r#"{"a":"o","b":""}"#),
+        ("optional int32 b = 2;", r#"{"a":"o"}"#),
+        ("repeated M e = 2;", r#"{"a":"o","b":0,"e":[]}"#),
+    ] {
+        let mut writer = layout("string a = 1;");
+        for later in ["int32 b = 2;", newest] {
+            writer.resolve(&layout(later), &columns);
+        }
+        // The writer's schema does not know the second field of this value.
+        assert_eq!(convert(&writer, b"\x0a\x01o\x15abcd").unwrap(), expected);
+    }
+    let date = convert(&layout("google.type.Date d = 1;"), b"\x0a\x07\x08\xe8\x0f\x10\x02\x18\x1d");
+    assert_eq!(date.unwrap(), r#"{"d":"2024-02-29"}"#);
+}
+
+#[test]
+fn a_reference_can_have_another_name_than_its_import() {
+    let files = vec![
+        SourceFile { name: "d.proto", text: "message D {}" },
+        SourceFile {
+            name: "c.proto",
+            text: "import 'dir/d.proto'; message C { optional D d = 1; }",
+        },
+    ];
+    let source =
+        SchemaSource { files, ..source("import 'dir/c.proto'; message M { optional C c = 1; }") };
+    assert_eq!(
+        convert(&ProtobufSchema::parse(&source).unwrap().layout(), b"\x0a\0").unwrap(),
+        r#"{"c":{"d":null}}"#
+    );
+}
+
+#[test]
+fn options_count_whether_or_not_they_are_defined() {
+    let form = |options: &str| {
+        let text = format!("message M {{ optional int32 a = 1 [{options}]; }}");
+        parse(&text).unwrap().canonical_form()
+    };
+    assert_eq!(form("(x) = { a: 1, b { c: ',' } }"), form("(x) = { a: 1; b: { c: ',' } }"));
+    assert_ne!(form("(x) = { c: ',' }"), form("(x) = { c: ';' }"));
+
+    let defining = "import 'google/protobuf/descriptor.proto';
+        extend google.protobuf.FieldOptions { optional int32 x = 50000; }";
+    let undefined = format!("{defining} option (undefined) = 1;");
+    let with = |import: &str, text: &str| {
+        let files = vec![SourceFile { name: "i.proto", text: import }];
+        ProtobufSchema::parse(&SchemaSource { files, ..source(text) }).unwrap()
+    };
+    let [one, two] = [1, 2].map(|value| {
+        let text =
+            format!("import 'i.proto'; message M {{ optional int32 a = 1 [(x) = {value}]; }}");
+        let form = with(&undefined, &with(defining, &text).serialized()).canonical_form();
+        assert_eq!(form, with(&undefined, &text).canonical_form());
+        form
+    });
+    assert_ne!(one, two);
 }

@@ -181,7 +181,7 @@ fn a_protobuf_value_names_its_message_in_any_framing() {
     assert_eq!(read(&registry, &[0, 8, 1]).unwrap(), r#"{"old":1}"#);
     assert_eq!(read(&registry, &[8, 1]).unwrap(), r#"{"old":1}"#);
     assert_eq!(read(&registry, &[4, 0, 0, 8, 1]).unwrap(), r#"{"b":true}"#);
-    assert_eq!(read(&registry, &[2, 2, 8, 1]).unwrap(), "does not fit it");
+    assert_eq!(read(&registry, &[2, 2, 8, 1]).unwrap(), "is Protobuf, and does not fit it");
     let mut settings = LogSettings::default();
     assert_eq!(
         read(&registry.for_log("t", &settings, Some(&"new INT".parse().unwrap())), &[0, 8, 1])
