@@ -7,7 +7,7 @@ use crate::random::Random;
 use crate::report::{count, fail, note, require};
 use crate::workload::kafka::TopicPartition;
 use crate::workload::tickets::TicketModel;
-use crate::workload::{self, AccessModel, ActorModel, GroupModel, TransferModel};
+use crate::workload::{self, AccessModel, ActorModel, GroupModel, SchemaModel, TransferModel};
 use crate::world::{ClusterSetup, Network, Node, NodeProcess, ProcessPhase};
 use pyralog_directory::Directory;
 use pyralog_model::{ClusterId, LogNumber, NodeNumber, PartitionId};
@@ -35,6 +35,7 @@ pub struct RunShape {
     pub has_actors: bool,
     pub has_logins: bool,
     pub has_sql: bool,
+    pub has_schemas: bool,
     /// The cluster repairs and balances itself. Witnesses and drains do not depend on this.
     pub has_planner: bool,
     /// All logs are backed up, and some are tiered.
@@ -56,6 +57,7 @@ pub struct Cluster {
     pub tickets: TicketModel,
     pub actors: ActorModel,
     pub access: AccessModel,
+    pub schemas: SchemaModel,
     /// It is set when the mirror has created its log.
     pub mirror: OnceCell<Rc<MirrorRun>>,
     /// No fault is in effect, and the cluster was whole after the last one.
@@ -109,6 +111,7 @@ impl Cluster {
             tickets: TicketModel::default(),
             actors: ActorModel::default(),
             access: AccessModel::default(),
+            schemas: SchemaModel::default(),
             mirror: OnceCell::new(),
             is_calm: Cell::new(false),
             has_damage: Cell::new(false),

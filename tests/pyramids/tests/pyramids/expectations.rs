@@ -232,6 +232,10 @@ pub async fn check_end_of_run(cluster: &Cluster) {
         cluster.eventually(format_args!("all records of {model} are acknowledged"), attempt).await;
         check_partition(cluster, &model).await;
     }
+    if cluster.shape.has_schemas {
+        let attempt = async || cluster.schemas.check_end(cluster).await;
+        cluster.eventually("the registry takes a schema, and lists all", attempt).await;
+    }
     if cluster.shape.has_transactions {
         let attempt = async || cluster.transfers.check_end(cluster).await;
         cluster.eventually("all transactions have ended", attempt).await;

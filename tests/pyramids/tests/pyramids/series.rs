@@ -30,7 +30,7 @@ pub static SERIES: [Series; 5] = [
         actors_percent: 6,
         runs: 36,
         runs_full: 2_000,
-        counts: &[&FAULT_COUNTS, &EFFECT_COUNTS, &MIRROR_COUNTS],
+        counts: &[&FAULT_COUNTS, &EFFECT_COUNTS, &MIRROR_COUNTS, &SCHEMA_COUNTS],
         bugs: &BUGS,
     },
     Series {
@@ -74,7 +74,7 @@ pub static SERIES: [Series; 5] = [
         actors_percent: 100,
         runs: 6,
         runs_full: 500,
-        counts: &[&RESTORE_COUNTS],
+        counts: &[&RESTORE_COUNTS, &SCHEMA_COUNTS],
         bugs: &RESTORE_BUGS,
     },
 ];
@@ -114,7 +114,12 @@ const MIRROR_COUNTS: [&str; 9] = [
     "source: new epochs",
 ];
 
-const BUGS: [ClusterBug; 4] = [
+const SCHEMA_COUNTS: [&str; 3] =
+    ["checked schema ids", "checked subjects", "schemas: refused versions"];
+
+const BUGS: [ClusterBug; 6] = [
+    ClusterBug::RegistryWriterIsUnfenced,
+    ClusterBug::RegistryAnswersWhileStale,
     ClusterBug::OneDiskAcknowledges,
     ClusterBug::GapsAreForgotten,
     ClusterBug::MirrorCopiesAborts,
@@ -213,7 +218,8 @@ const RESTORE_COUNTS: [&str; 13] = [
     "restores: kept transfers",
 ];
 
-const RESTORE_BUGS: [ClusterBug; 5] = [
+const RESTORE_BUGS: [ClusterBug; 6] = [
+    ClusterBug::RegistryReusesIds,
     ClusterBug::PointSavesNoCatalog,
     ClusterBug::RestoreIgnoresMissingUpload,
     ClusterBug::UploadsWaitForPoint,

@@ -10,6 +10,7 @@ pub mod messages;
 mod parking;
 mod producer;
 pub mod reads;
+mod schemas;
 pub mod sequence;
 pub mod session;
 pub mod tickets;
@@ -19,6 +20,7 @@ pub use access::AccessModel;
 pub use actors::{Account, ActorModel};
 pub use groups::{GroupModel, commit_offset, committed_offset};
 pub use producer::{produce, produce_at_least};
+pub use schemas::SchemaModel;
 pub use transfers::TransferModel;
 
 use crate::cluster::Cluster;
@@ -36,6 +38,9 @@ pub fn start(cluster: &Rc<Cluster>) {
     }
     if cluster.shape.has_transactions {
         spawn_local(transfers::transfer_and_read(cluster.clone()));
+    }
+    if cluster.shape.has_schemas {
+        schemas::start(cluster);
     }
     if cluster.shape.has_logins {
         spawn_local(access::change_rules(cluster.clone()));
