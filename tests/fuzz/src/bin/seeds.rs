@@ -17,6 +17,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+const SCHEMAS: [&str; 3] = [
+    r#"{"type":"record","name":"R","fields":[{"name":"a","type":["null","R"],"default":null},{"name":"b","type":{"type":"map","values":"int"}}]}"#,
+    "syntax = 'proto3'; import 'google/protobuf/struct.proto'; enum E { A = 0; } message M { map<int32, M> m = 1 [(a).b = [1]]; oneof o { E e = 2; google.protobuf.Value v = 3; } repeated sint64 r = 4; }",
+    r##"{"type":"object","properties":{"a":{"oneOf":[{"type":"null"},{"$ref":"#"}]},"b":{"items":{"maximum":1}}},"required":["b"]}"##,
+];
+
 fn main() -> io::Result<()> {
     let Some(folder) = std::env::args_os().nth(1) else {
         return Err(io::Error::other("usage: seeds DIR"));
@@ -49,6 +55,12 @@ fn main() -> io::Result<()> {
         seeds.put("pphm", &fixtures(&format!("index/fixtures/{name}"))?)?;
     }
     seeds.put("keys_manifest", &fixtures("index/fixtures/v1.manifest")?)?;
+    for (format, schema) in (0..).zip(SCHEMAS) {
+        seeds.put(
+            "schema",
+            &[&[format], schema.as_bytes(), &[255], schema.as_bytes(), &[255, 0, 2, 2]].concat(),
+        )?;
+    }
     seeds.small_indexes()?;
     seeds.directory()?;
     seeds.coordination()?;
