@@ -119,7 +119,8 @@ def a_restore_reuses_no_id(site: Site) -> None:
 
     without = Cluster(site, store)
     without.run(*restore)
-    assert "schemas-differ" in without.run_once("log", "restore", "_schemas", "--from", new.id).stderr
+    refused = without.run_once("log", "restore", "_schemas", "--from", new.id)
+    assert "schemas-differ" in refused.stderr
     assert register(without, "orders-value", record("c")) > lost
     equal(without.sql(query), [",,"])
     # The registry that follows a deleted one, in this cluster and in its restore.

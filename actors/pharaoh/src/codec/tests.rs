@@ -210,7 +210,8 @@ fn the_numbers_of_error_codes_do_not_change() {
     assert_eq!(number(ErrorCode::TierFull), 65);
     assert_eq!(number(ErrorCode::UserExists), 70);
     assert_eq!(number(ErrorCode::SchemaNotFound), 71);
-    assert_eq!(usize::from(number(ErrorCode::SourceActive)), ErrorCode::ALL.len() - 1);
+    assert_eq!(number(ErrorCode::SourceActive), 79);
+    assert_eq!(usize::from(number(ErrorCode::LogOfRegistry)), ErrorCode::ALL.len() - 1);
 }
 
 #[test]

@@ -148,7 +148,6 @@ impl SchemaFile {
     }
 }
 
-/// Avro schemas are often saved as `.json`.
 /// Where a file stops being UTF-8.
 fn invalid_position(path: &Path) -> Option<String> {
     let bytes = std::fs::read(path).ok()?;
@@ -157,6 +156,7 @@ fn invalid_position(path: &Path) -> Option<String> {
     Some(format!(" (line {} column {column})", valid.matches('\n').count() + 1))
 }
 
+/// Avro schemas are often saved as `.json`.
 fn format_of(path: &Path, text: &str) -> Result<SchemaFormat, Failure> {
     let is_record = || text.parse::<serde_json::Value>().is_ok_and(|json| json["type"] == "record");
     match path.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
