@@ -4,9 +4,10 @@ use crate::mirror::Mirror;
 use crate::mirrors::Mirrors;
 use crate::orders::MirrorOrder;
 use crate::patterns::{is_selected, matches};
+use crate::schemas::check_may_replace;
 use pyralog_api::{MirrorStatus, ResumeMirrorRequest};
 use pyralog_directory::{MirrorCommand, MirrorStage, MirrorState, MirroredLog, MirroredLogChange};
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, SCHEMAS_LOG};
 
 impl Mirrors {
     /// Stops copying until the mirror is resumed.
@@ -37,7 +38,7 @@ impl Mirrors {
         let mirror = self.mirror(name)?;
         mirror.check_selection(&request.logs)?;
         if request.from_scratch {
-            mirror.delete_logs(&request.logs).await?;
+            mirror.delete_logs(&request.logs, request.accept_data_loss).await?;
         }
         let directory = self.node.directory();
         let selected = || {
@@ -96,7 +97,7 @@ impl Mirror {
     }
 
     /// Deletes logs, and lets the mirror create them again. A log that clients may have written is never deleted.
-    async fn delete_logs(&self, patterns: &[String]) -> Result<(), ApiError> {
+    async fn delete_logs(&self, patterns: &[String], accepts_loss: bool) -> Result<(), ApiError> {
         let invalid = |message: String| Err(ApiError::new(ErrorCode::RequestInvalid, message));
         let directory = self.node.directory();
         let logs = Vec::from_iter(
@@ -123,6 +124,10 @@ impl Mirror {
         // These may be the last copies of the records.
         let metadata = self.metadata(std::time::Duration::ZERO).await?;
         logs.iter().try_for_each(|(name, _)| metadata.topic(name.as_str()).map(drop))?;
+        let has_schemas = logs.iter().any(|(name, _)| name.as_str() == SCHEMAS_LOG);
+        if has_schemas && !accepts_loss && !self.entry.accepts_other_schemas {
+            check_may_replace(&self.node.shen, &self.source, &metadata).await?;
+        }
         for (name, mirrored) in logs {
             let change = |change| self.node.change_logs(&self.name, vec![(name.clone(), change)]);
             match (directory.log(name), mirrored.stage) {

@@ -189,7 +189,9 @@ impl Mirror {
                         .stop
                         .take()
                         .is_some_and(|cause| cause.code != ErrorCode::MirrorDiverged);
-                    led.progress.accepts_loss |= may_have_gap && lossy.contains(&id.log);
+                    if may_have_gap && lossy.contains(&id.log) {
+                        (led.progress.accepts_loss, led.progress.accepts_gap) = (true, true);
+                    }
                 }
                 self.leaders_changed.notify_one();
             }

@@ -53,8 +53,10 @@ pub(crate) struct CopyProgress {
     pub(crate) newest_ms: Option<i64>,
     /// The partition cannot have missed a tombstone that was written before this time.
     pub(crate) complete_ms: i64,
-    /// An operator has accepted that records are missing. That holds until the partition has caught up.
+    /// An operator has accepted that tombstones are missing. That holds until the partition has caught up.
     pub(crate) accepts_loss: bool,
+    /// An operator has accepted that the source has removed the next offsets. A later gap needs another consent.
+    pub(crate) accepts_gap: bool,
 }
 
 /// What the machine must ask the source next.
@@ -152,7 +154,7 @@ impl PartitionMirror {
         let has_begun = self.rules.begins_at_zero
             || end > Offset::ZERO
             || self.progress.source_end == Some(end);
-        if start > end && has_begun && !self.progress.accepts_loss {
+        if start > end && has_begun && !self.progress.accepts_gap {
             let message = format!(
                 "the source has removed the offsets {end} to {} before they were copied; \
                  `pyralog mirror resume --accept-data-loss` goes on without them",
@@ -302,6 +304,7 @@ impl PartitionMirror {
         }
         let mut batches = covering(end..self.position, UNKNOWN_EPOCH)?;
         batches.extend(read.batches);
+        progress.accepts_gap = false;
         let newest_ms =
             batches.iter().rev().map(|(header, _)| header.max_timestamp).find(|time| *time >= 0);
         progress.newest_ms = newest_ms.or(progress.newest_ms);

@@ -4,8 +4,8 @@ use crate::committed::CommittedBatches;
 use crate::source::{
     AskRecords, OffsetKind, PARTITION_BYTES_MAX, SourceClient, SourceMetadata, source_unavailable,
 };
-use pyralog_directory::MirrorEntry;
-use pyralog_model::{ApiError, LogName, Offset, SCHEMAS_LOG};
+use pyralog_directory::{Directory, MirrorEntry, MirrorState};
+use pyralog_model::{ApiError, ErrorCode, LogName, Offset, SCHEMAS_LOG};
 use pyralog_schemas::RegistryState;
 use pyralog_shen::Shen;
 use std::sync::Arc;
@@ -24,6 +24,34 @@ pub(crate) async fn check_may_copy(
         return Ok(());
     }
     shen.view().check_no_retired_schema_ids().await
+}
+
+/// Comes before the log `_schemas` is copied again. The values of other logs keep their ids.
+///
+/// # Errors
+/// `schemas-differ`; one of the logs cannot be read.
+pub(crate) async fn check_may_replace(
+    shen: &Shen,
+    source: &SourceClient,
+    metadata: &SourceMetadata,
+) -> Result<(), ApiError> {
+    let cause = if shen.view().log(SCHEMAS_LOG).is_some() {
+        let (own, mut theirs) = (shen.schemas().current().await?, SourceSchemas::default());
+        theirs.read(source, metadata).await?;
+        let conflict = tokio::task::spawn_blocking(move || theirs.state.first_conflict_with(&own));
+        let conflict = conflict.await.map_err(|_| ApiError::unavailable("the node"))?;
+        conflict.map(|id| format!("schema {id} is missing or different at the source"))
+    } else {
+        let has_retired = shen.view().last_retired_schema_id().await? > 0;
+        has_retired.then(|| "values may have the ids of the deleted log _schemas".to_owned())
+    };
+    cause.map_or(Ok(()), |cause| {
+        let message = format!(
+            "{cause}, so the values in this cluster could be read with wrong schemas. \
+             Add --accept-data-loss to replace the log {SCHEMAS_LOG} anyway"
+        );
+        Err(ApiError::new(ErrorCode::SchemasDiffer, message))
+    })
 }
 
 /// The source's log `_schemas`, as far as it is read.
@@ -46,20 +74,25 @@ impl SourceSchemas {
         source: &SourceClient,
         metadata: &SourceMetadata,
     ) -> Result<(), ApiError> {
-        let directory = shen.view().directory();
-        let is_copied = shen.view().log(SCHEMAS_LOG).is_none_or(|log| {
-            directory.mirrors().logs.get(&log.name).is_some_and(|it| {
-                directory
-                    .mirrors()
-                    .mirrors
-                    .get(&it.mirror)
-                    .is_some_and(|it| it.source_cluster == metadata.cluster)
-            })
-        });
+        let is_copied = is_copied(&shen.view().directory(), metadata);
         if entry.accepts_other_schemas || is_copied || !metadata.topics.contains_key(SCHEMAS_LOG) {
             *self = SourceSchemas::default();
             return Ok(());
         }
+        self.read(source, metadata).await?;
+        let compared = Some((self.next, shen.schemas().known().state().bytes()));
+        if self.agreed != compared {
+            shen.schemas().check_has_all_of(Arc::clone(&self.state)).await?;
+            self.agreed = compared;
+        }
+        Ok(())
+    }
+
+    async fn read(
+        &mut self,
+        source: &SourceClient,
+        metadata: &SourceMetadata,
+    ) -> Result<(), ApiError> {
         let (address, partition) = metadata.leader_of(SCHEMAS_LOG, 0)?;
         let offset = async |kind| {
             Ok::<_, ApiError>(
@@ -94,11 +127,15 @@ impl SourceSchemas {
                 .try_for_each(|(header, batch)| theirs.apply_batch(header, batch))?;
             self.next = read.offsets.end;
         }
-        let compared = Some((self.next, shen.schemas().known().state().bytes()));
-        if self.agreed != compared {
-            shen.schemas().check_has_all_of(Arc::clone(&self.state)).await?;
-            self.agreed = compared;
-        }
         Ok(())
     }
+}
+
+/// True if a mirror copies the log `_schemas` of this source, or is about to create it.
+fn is_copied(directory: &Directory, source: &SourceMetadata) -> bool {
+    let (name, table) = (SCHEMAS_LOG.parse().expect("it is a valid name"), directory.mirrors());
+    let Some(log) = table.logs.get::<LogName>(&name) else { return directory.log(&name).is_none() };
+    let is_its_mirror =
+        |it: &MirrorEntry| it.source_cluster == source.cluster && it.state != MirrorState::Deleted;
+    log.stage.is_read_only() && table.mirrors.get(&log.mirror).is_some_and(is_its_mirror)
 }

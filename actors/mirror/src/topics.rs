@@ -54,6 +54,10 @@ impl PeriodicJob for TopicsJob {
                 let metadata = mirror.metadata(Duration::ZERO).await?;
                 problems.extend(mirror.late_records(&metadata).await);
                 mirror.follow_topics(&metadata, &mut problems).await?;
+                let mut logs = directory.mirrors().logs_of(&mirror.name);
+                if !logs.any(|(_, log)| log.stage.is_read_only()) {
+                    return Ok(());
+                }
                 let compared = self
                     .schemas
                     .compare(&mirror.node.shen, &mirror.entry, &mirror.source, &metadata)

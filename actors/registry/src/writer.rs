@@ -7,7 +7,9 @@ use crate::orders::{OrderResult, QueuedOrder, WriterOrder, schemas_log};
 use crate::registry::{Registry, off_thread};
 use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_bugs::ClusterBug;
-use pyralog_model::{ApiError, BatchBuilder, Durability, Offset, PartitionId, RegistryOwner};
+use pyralog_model::{
+    ApiError, BatchBuilder, CounterNumber, Durability, Offset, PartitionId, RegistryOwner,
+};
 use pyralog_schemas::{
     ChangeOutcome, RegistryChange, RegistryCode, RegistryError, RegistryRecord, RegistryState,
 };
@@ -75,6 +77,10 @@ impl WriterJob {
             true => self.registry.known(),
             false => self.state_after_losses(log).await?,
         };
+        // Another loss can take the record of the skip, and would then skip to the same id.
+        if let Some(last) = state.unused_skip() {
+            self.registry.shen.view().retire_schema_ids(last).await?;
+        }
         let plan = off_thread(move || state.plan(&change)).await?;
         self.append(log, &plan.records).await.map(|()| plan.outcome)
     }
@@ -91,7 +97,7 @@ impl WriterJob {
             return Ok(state);
         }
         let retired = view.last_retired_schema_id().await?;
-        if losses == 0 && retired == 0 && view.directory().cluster_restore().is_none() {
+        if losses == 0 && retired == 0 && !self.was_restored() {
             return Ok(state);
         }
         self.skip_ids(log, &state, losses.max(1), retired).await?;
@@ -105,14 +111,18 @@ impl WriterJob {
         losses: u32,
         retired: i32,
     ) -> Result<(), RegistryError> {
-        let view = self.registry.shen.view();
         // Two restores of one backup must not continue with the same id.
-        let spread = view
-            .directory()
-            .cluster_restore()
-            .map_or(0, |_| (view.cluster_id().0 % RESTORE_SPREAD) as i32);
+        let chance =
+            self.registry.shen.view().cluster_id().0 ^ self.registry.clock.wall().0 as u128;
+        let spread = if self.was_restored() { (chance % RESTORE_SPREAD) as i32 } else { 0 };
         let last = retired.max(state.last_id()).saturating_add(spread);
         self.append(log, &[state.skip_ids(losses as u16, last)]).await
+    }
+
+    /// True after a restore of the whole cluster, from a bucket or from archives.
+    fn was_restored(&self) -> bool {
+        let directory = self.registry.shen.view().directory();
+        directory.cluster_restore().is_some() || directory.counter_floor(CounterNumber::EPOCHS) > 0
     }
 
     async fn whole_state(&self, log: &LedPartition) -> Result<Arc<RegistryState>, RegistryError> {
@@ -173,7 +183,6 @@ impl WriterJob {
         // Compaction may have removed the greatest ids, and a mirror may have missed them.
         let losses = 1 + log.losses_since_last_record().min(LOSSES_MAX);
         self.skip_ids(log, &state, losses, view.last_retired_schema_id().await?).await?;
-        // A recovery can lose that record, and would then skip to the same id.
         view.retire_schema_ids(self.whole_state(log).await?.last_id()).await?;
         Ok(admin.set_registry_owner(log.id().log, RegistryOwner::Pyralog).await?)
     }

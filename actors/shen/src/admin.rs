@@ -48,6 +48,7 @@ pub struct CreateLog {
 #[derive(Debug, Clone)]
 pub struct Administration {
     pub(crate) view: Arc<ClusterView>,
+    pub(crate) schemas: crate::SchemaLog,
     /// Held while settings are read and changed.
     pub(crate) altering: Arc<tokio::sync::Mutex<()>>,
     /// True for the cluster's own use, which may change internal logs.

@@ -6,6 +6,8 @@
 mod required;
 mod retired_ids;
 
+pub use retired_ids::last_retired_schema_id_in;
+
 use crate::records::Records;
 use crate::view::ClusterView;
 use pyralog_model::{

@@ -156,17 +156,15 @@ impl Shen {
     /// The façade for users and for the partitions of this node.
     fn of(view: ClusterView, altering: Arc<tokio::sync::Mutex<()>>) -> Shen {
         let view = Arc::new(view);
-        let admin = Administration { view: Arc::clone(&view), altering, for_cluster: false };
-        Shen {
-            records: Records {
-                view,
-                for_cluster: false,
-                is_for_all_nodes: false,
-                isolation: Isolation::ReadCommitted,
-                reader_pool: ReaderPool::Foreground,
-            },
-            admin,
-        }
+        let records = Records {
+            view: Arc::clone(&view),
+            for_cluster: false,
+            is_for_all_nodes: false,
+            isolation: Isolation::ReadCommitted,
+            reader_pool: ReaderPool::Foreground,
+        };
+        let schemas = SchemaLog::new(&records);
+        Shen { records, admin: Administration { view, schemas, altering, for_cluster: false } }
     }
 }
 

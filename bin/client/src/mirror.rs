@@ -65,11 +65,11 @@ pub enum MirrorCommand {
         /// Limit the two other flags to this log or pattern; may be repeated
         #[arg(long = "log", value_name = "NAME")]
         logs: Vec<String>,
-        /// Go on without the records that the source has removed
+        /// Go on without the records or schemas that the source has removed
         #[arg(long)]
         accept_data_loss: bool,
         /// Delete these logs, and copy their topics again
-        #[arg(long, requires = "logs", conflicts_with = "accept_data_loss")]
+        #[arg(long, requires = "logs")]
         from_scratch: bool,
     },
     /// End a mirror. Its logs stay read-only until they are promoted

@@ -155,6 +155,16 @@ impl RegistryState {
         )
     }
 
+    /// Counts all free ids up to this one as skipped.
+    pub fn mark_skipped(&mut self, last: i32) {
+        self.last_skipped_id = self.last_skipped_id.max(last);
+    }
+
+    /// The last skipped id, if no schema has got a later one.
+    pub fn unused_skip(&self) -> Option<i32> {
+        Some(self.last_skipped_id).filter(|last| *last > 0 && *last == self.last_id())
+    }
+
     /// The greatest id that is used or skipped.
     pub fn last_id(&self) -> i32 {
         self.by_id.last_key_value().map_or(0, |(id, _)| *id).max(self.last_skipped_id)

@@ -36,10 +36,9 @@ pub(crate) struct JsonSchema {
 
 impl JsonSchema {
     pub(crate) fn parse(source: &SchemaSource<'_>) -> Result<JsonSchema, String> {
-        let files =
-            source.files.iter().map(|file| (file.name, file.text)).chain([("", source.text)]);
-        let documents = files.map(|(name, text)| Ok(Document::new(name, JsonText::parse(text)?)));
-        Ok(JsonSchema { documents: documents.collect::<Result<_, String>>()? })
+        let files = source.files.iter().map(|file| Ok((file.name, JsonText::parse(file.text)?)));
+        let references = files.collect::<Result<_, String>>()?;
+        Ok(JsonSchema { documents: Document::all(references, JsonText::parse(source.text)?) })
     }
 
     fn own(&self) -> &JsonText {

@@ -1,7 +1,7 @@
 //! Protocol Buffers. A schema is one file, as text or as a `FileDescriptorProto` in Base64.
 //!
 //! - `compile`: parses a file and its imports within limits. `builtin` has the imports that need no reference.
-//! - `options`: removes the custom options that no file defines.
+//! - `options`: removes the custom options that no file defines. `public_imports` shortens chains of imports.
 //! - `print`: the text of a descriptor, and the form in which schemas are compared.
 //! - `compatibility`: which changes keep the wire format.
 //! - `layout`: the messages in a form that is quick to read. `resolution` adds what later versions say.
@@ -14,6 +14,7 @@ mod datum;
 mod layout;
 mod options;
 mod print;
+mod public_imports;
 mod resolution;
 #[cfg(test)]
 mod tests;

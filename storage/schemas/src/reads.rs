@@ -200,13 +200,18 @@ impl RegistryState {
         Arc::ptr_eq(one, other) || self.has_content_of(one, self, other)
     }
 
-    /// The first id of another registry that has no schema here, or another one.
+    /// The first id of another registry that has no schema here, or another one. Its values can also have the ids that it
+    /// has skipped, so none of those may have a schema here, or get one later.
     pub fn first_conflict_with(&self, other: &RegistryState) -> Option<i32> {
         let is_here = |theirs: &StoredSchema| {
             let own = self.by_id.get(&theirs.id).into_iter().flatten();
             own.map(|it| &self.schemas[*it]).any(|own| self.has_content_of(own, other, theirs))
         };
-        other.schemas.iter().find(|theirs| !is_here(theirs)).map(|theirs| theirs.id)
+        let skipped = other.last_skipped_id;
+        let mut own = self.by_id.range(..=skipped).map(|(id, _)| *id);
+        (other.schemas.iter().find(|theirs| !is_here(theirs)).map(|theirs| theirs.id))
+            .or_else(|| own.find(|id| !other.by_id.contains_key(id)))
+            .or_else(|| (self.last_id() < skipped).then_some(skipped))
     }
 
     /// True if a version of the subject has this schema, and is not deleted permanently.

@@ -4,7 +4,7 @@ from functools import partial
 
 from scenario.runner import Scenarios, main
 
-from . import api, commands, faults, oracles, owners, required, rights, serializers
+from . import api, commands, faults, losses, oracles, owners, required, rights, serializers
 
 SCENARIOS: Scenarios = {
     "api": api.the_client_of_confluent_uses_each_route,
@@ -18,6 +18,10 @@ SCENARIOS: Scenarios = {
     "adoption-restored": owners.a_restore_keeps_an_adoption,
     "mirrored": owners.a_promoted_mirror_keeps_its_ids,
     "restored": faults.a_restore_reuses_no_id,
+    "rollbacks": losses.each_rollback_skips_further,
+    "deleted": losses.a_deleted_log_retires_all_ids,
+    "retired": losses.retired_ids_come_with_a_restored_log,
+    "other-source": losses.a_mirror_notices_other_schemas,
     "stale-node": faults.a_node_without_the_log_never_answers_404,
     "kills": partial(faults.kills_give_no_id_twice, 200, 2),
     "many-kills": partial(faults.kills_give_no_id_twice, 1_000, 10),

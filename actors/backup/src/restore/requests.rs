@@ -100,11 +100,12 @@ impl Backups {
             };
         }
         let mut warnings = Vec::from_iter(check_is_backed_up(entry, &catalog)?);
-        if !directory.continues_cluster(cluster) && !accepts_other_schemas {
-            if new_name.as_str() == SCHEMAS_LOG {
+        if !directory.continues_cluster(cluster) {
+            if new_name.as_str() == SCHEMAS_LOG && !accepts_other_schemas {
                 self.shen.view().check_no_retired_schema_ids().await?;
-            } else if name.as_str() != SCHEMAS_LOG {
-                warnings.extend(self.compare_schemas(cluster, &catalog).await?);
+            } else if name.as_str() != SCHEMAS_LOG && new_name.as_str() != SCHEMAS_LOG {
+                let compared = self.compare_schemas(cluster, &catalog, accepts_other_schemas);
+                warnings.extend(compared.await?);
             }
         }
         warnings.extend(lost_denial(&directory, name.as_str(), new_name.as_str()));

@@ -169,3 +169,18 @@ fn only_a_removal_after_a_long_lag_can_hide_a_tombstone() {
         assert_eq!(source.answer(&mut machine, now_ms, 1).is_err(), stops, "{next} at {now_ms}");
     }
 }
+
+#[test]
+fn a_consent_covers_one_gap() {
+    let source = Source { batches: vec![SourceBatch::new(9..10, 0)], ..Source::default() };
+    let tail = LocalTail { end: Offset(5), ..LocalTail::default() };
+    let progress = CopyProgress { accepts_loss: true, accepts_gap: true, ..Default::default() };
+    let mut machine = PartitionMirror::new(tail, RemovalRules::default(), progress);
+    // The start moves again before anything is copied.
+    machine.on_start(Offset(7), None).unwrap();
+    machine.on_out_of_range();
+    machine.on_start(Offset(9), None).unwrap();
+    assert!(!source.answer(&mut machine, 0, 1).unwrap().is_empty());
+    machine.on_out_of_range();
+    assert_eq!(machine.on_start(Offset(20), None).unwrap_err().code, ErrorCode::MirrorGap);
+}

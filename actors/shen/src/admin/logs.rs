@@ -175,7 +175,7 @@ impl Administration {
             }
             let name = self.view.directory().log_by_number(number).map(|log| log.name.to_string());
             if name.as_deref() == Some(pyralog_model::SCHEMAS_LOG) {
-                self.view.retire_known_schema_ids().await?;
+                self.schemas.retire_all_ids().await?;
             }
             let warning = self.view.upload_before_deletion(number).await;
             self.propose(DirectoryCommand::DeleteLog { number }).await?;

@@ -1,13 +1,25 @@
-//! *Retired* ids belong to a deleted registry, or to that of another cluster. Values can still have them, so no new schema may get one.
+//! *Retired* ids are skipped, or belong to a deleted registry or to that of another cluster. Values can still have them, so no new schema may get one.
 //!
 //! A counter has the greatest of them in its low 32 bits. A restore of the cluster changes only the high ones.
 
+use super::SchemaLog;
 use crate::view::ClusterView;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, CounterMode, CounterName, ErrorCode};
 
 const COUNTER: &str = "pyralog.retired-schema-ids";
 const ID_BITS: u64 = u32::MAX as u64;
+/// The ids that count as used if a registry cannot be read. They leave room for 20 such deletions.
+const UNREAD_IDS: i32 = 100_000_000;
+
+/// The greatest retired id among the counters of a backup, or 0.
+pub fn last_retired_schema_id_in(counters: &[(CounterName, CounterMode, u64)]) -> i32 {
+    counters.iter().find(|it| it.0.as_str() == COUNTER).map_or(0, |it| id_in(it.2))
+}
+
+fn id_in(value: u64) -> i32 {
+    i32::try_from(value & ID_BITS).unwrap_or(i32::MAX)
+}
 
 impl ClusterView {
     /// The greatest retired id, or 0.
@@ -17,7 +29,7 @@ impl ClusterView {
     pub async fn last_retired_schema_id(&self) -> Result<i32, ApiError> {
         match self.pharaoh.counter_value(&counter()).await {
             Err(error) if error.code == ErrorCode::CounterNotFound => Ok(0),
-            found => Ok(i32::try_from(found?.value & ID_BITS).unwrap_or(i32::MAX)),
+            found => Ok(id_in(found?.value)),
         }
     }
 
@@ -31,7 +43,10 @@ impl ClusterView {
         }
         self.pharaoh.create_counter(counter(), CounterMode::Exact).await?;
         let value = self.pharaoh.counter_value(&counter()).await?.value;
-        self.pharaoh.raise_counter(&counter(), value & !ID_BITS | last as u64).await.map(drop)
+        if id_in(value) < last {
+            self.pharaoh.raise_counter(&counter(), value & !ID_BITS | last as u64).await?;
+        }
+        Ok(())
     }
 
     /// Comes before the log `_schemas` is copied from another cluster.
@@ -46,10 +61,17 @@ impl ClusterView {
             cluster's log _schemas could give these ids wrong schemas. A restore or a new mirror accepts that with --accept-other-schemas";
         Err(ApiError::new(ErrorCode::SchemasDiffer, message))
     }
+}
 
-    /// Comes before the deletion of the log `_schemas`. A node that lags misses fewer ids than a new registry skips.
-    pub(crate) async fn retire_known_schema_ids(&self) -> Result<(), ApiError> {
-        self.retire_schema_ids(self.schemas.schemas.state().last_id().max(1)).await
+impl SchemaLog {
+    /// Comes before the deletion of the log, which must also work if the log is damaged.
+    pub(crate) async fn retire_all_ids(&self) -> Result<(), ApiError> {
+        let (view, read) = (&self.records.view, self.catch_up().await);
+        let mut last = self.known().state().last_id().max(1);
+        if read.is_err() {
+            last = last.max(view.last_retired_schema_id().await?).saturating_add(UNREAD_IDS);
+        }
+        view.retire_schema_ids(last).await
     }
 }
 

@@ -111,7 +111,7 @@ pub(super) fn run(target: &MirrorTarget, names: &[String]) -> Result<(), Failure
     })?;
     for log in logs.iter().filter(|log| log.removed > 0) {
         print_note(&format!(
-            "warning: the source has records of {} that retention has removed here; to get them, delete the mirror and the log, and create the mirror with --set retention.ms=-1 --set retention.bytes=-1",
+            "warning: the source has records of {} that retention has removed here; to get them, delete the mirror and all its logs, and create it again with --set retention.ms=-1 --set retention.bytes=-1, and with --accept-other-schemas if it has copied _schemas",
             log.name
         ));
     }

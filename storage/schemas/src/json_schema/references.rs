@@ -5,11 +5,12 @@ use crate::json_text::JsonText;
 use crate::schema::quoted;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use url::Url;
 
-/// Stands for the schema of any draft. `not` is only compared for equality, so no other schema counts as a part of it.
-static METASCHEMA: LazyLock<Value> =
-    LazyLock::new(|| serde_json::json!({"not": {"const": "a schema"}}));
+/// Stands for the folder of a schema that has no absolute `$id`. It is deep, because paths can begin with `..`.
+const DEFAULT_BASE: &str = "file:///1/2/3/4/5/6/7/8/";
+/// A longer `$id` is no base for relative paths.
+const URL_BYTES_MAX: usize = 2_000;
 
 const AFTER_DRAFT_7: [&str; 7] = [
     "unevaluatedProperties",
@@ -24,9 +25,15 @@ const AFTER_DRAFT_7: [&str; 7] = [
 pub(super) struct Document {
     /// The name of the reference.
     name: String,
+    /// That name, relative to the schema that is being parsed.
+    url: Url,
+    /// Its `$id`, or else that URL.
+    id: Url,
     pub(super) json: JsonText,
     /// The inner schemas with an `$id` or an anchor, each with its positions among the `subschemas` from the root on.
     named: BTreeMap<String, Vec<usize>>,
+    /// A stand-in for each `$ref` into the schema of a draft. `not` is only compared for equality, so no other schema counts as a part of it.
+    metaschemas: BTreeMap<String, Value>,
 }
 
 /// A schema in one of the documents.
@@ -40,10 +47,23 @@ pub(super) struct SchemaNode<'a> {
 }
 
 impl Document {
-    pub(super) fn new(name: &str, json: JsonText) -> Document {
-        let mut named = BTreeMap::new();
+    /// The references, and then the schema itself.
+    pub(super) fn all(references: Vec<(&str, JsonText)>, own: JsonText) -> Vec<Document> {
+        let own = Document::new("", &Url::parse(DEFAULT_BASE).expect("it is valid"), own);
+        let references =
+            references.into_iter().map(|(name, json)| Document::new(name, &own.id, json));
+        let mut all = Vec::from_iter(references);
+        all.push(own);
+        all
+    }
+
+    fn new(name: &str, base: &Url, json: JsonText) -> Document {
+        let (mut named, mut metaschemas) = (BTreeMap::new(), BTreeMap::new());
         collect_names(&json.value, &mut Vec::new(), &mut named);
-        Document { name: name.to_owned(), json, named }
+        collect_metaschemas(&json.value, &mut metaschemas);
+        let url = joined(base, name);
+        let id = with_id(&url, &json.value);
+        Document { name: name.to_owned(), url, id, json, named, metaschemas }
     }
 
     fn find(&self, name: &str) -> Option<&Value> {
@@ -52,6 +72,25 @@ impl Document {
             .iter()
             .try_fold(&self.json.value, |outer, position| subschemas(outer).nth(*position))
     }
+}
+
+fn joined(base: &Url, path: &str) -> Url {
+    let path = path.split('#').next().filter(|it| it.len() <= URL_BYTES_MAX);
+    path.and_then(|it| base.join(it).ok()).unwrap_or_else(|| base.clone())
+}
+
+fn with_id(base: &Url, schema: &Value) -> Url {
+    joined(base, schema["$id"].as_str().or(schema["id"].as_str()).unwrap_or_default())
+}
+
+fn collect_metaschemas(value: &Value, found: &mut BTreeMap<String, Value>) {
+    if let Some(url) = value["$ref"].as_str().filter(|it| it.contains("://json-schema.org/draft")) {
+        let stand_in = serde_json::json!({"not": {"const": url.trim_end_matches('#')}});
+        found.insert(url.to_owned(), stand_in);
+    }
+    let items = value.as_array().into_iter().flatten();
+    let members = value.as_object().into_iter().flat_map(|it| it.values());
+    items.chain(members).for_each(|inner| collect_metaschemas(inner, found));
 }
 
 fn collect_names(schema: &Value, path: &mut Vec<usize>, named: &mut BTreeMap<String, Vec<usize>>) {
@@ -111,7 +150,7 @@ impl<'a> SchemaNode<'a> {
         let url = self.value["$ref"].as_str()?;
         let missing = || {
             format!(
-                "the $ref {} is in neither the schema nor its references; no URL is fetched",
+                "the $ref {} names no part of the schema and no single one of its references; no URL is fetched",
                 quoted(url)
             )
         };
@@ -132,18 +171,30 @@ impl<'a> SchemaNode<'a> {
             return within(self.at(self.base))
                 .or_else(|| within(SchemaNode::root(self.documents, self.document)));
         }
-        let is_metaschema = file.contains("://json-schema.org/draft");
         self.find_file(file)
             .and_then(within)
-            .or_else(|| is_metaschema.then(|| self.at(&METASCHEMA)))
+            .or_else(|| Some(self.at(self.documents[self.document].metaschemas.get(url)?)))
     }
 
-    /// A reference can be named by its whole URL, or by a path that is relative to any document.
+    /// A reference can be named by its whole URL, or by a path. If the rules of the specification find none, the only
+    /// document with a similar name counts.
     fn find_file(self, file: &str) -> Option<SchemaNode<'a>> {
         let roots = || {
             (0..self.documents.len())
                 .rev()
                 .map(|it| (&self.documents[it], SchemaNode::root(self.documents, it)))
+        };
+        let document = &self.documents[self.document];
+        let base = match std::ptr::eq(self.base, &document.json.value) {
+            true => document.id.clone(),
+            false => with_id(&document.id, self.base),
+        };
+        let url = base.join(file).ok();
+        let has_url =
+            |it: &Document| url.as_ref().is_some_and(|url| [&it.id, &it.url].contains(&url));
+        let inner = |name: &str| {
+            let own = (document, SchemaNode::root(self.documents, self.document));
+            [own].into_iter().chain(roots()).find_map(|(it, root)| Some(root.at(it.find(name)?)))
         };
         let relative = |name: &'_ str| name.trim_start_matches(['.', '/']).to_owned();
         let ends_with = |long: &str, short: &str| {
@@ -153,14 +204,19 @@ impl<'a> SchemaNode<'a> {
             !name.is_empty()
                 && (ends_with(name, &relative(file)) || ends_with(file, &relative(name)))
         };
-        let by_name = roots().find(|(document, _)| document.name == file).map(|it| it.1);
-        by_name
-            .or_else(|| roots().find_map(|(document, root)| Some(root.at(document.find(file)?))))
-            .or_else(|| {
-                let similar = roots().find(|(it, root)| {
-                    is_similar(&it.name) || root.value["$id"].as_str().is_some_and(is_similar)
-                });
-                similar.map(|it| it.1)
-            })
+        let only_similar = || {
+            let mut similar = roots().filter(|(it, root)| {
+                is_similar(&it.name) || root.value["$id"].as_str().is_some_and(is_similar)
+            });
+            let (first, root) = similar.next()?;
+            similar
+                .all(|(it, _)| it.name == first.name || it.json.value == first.json.value)
+                .then_some(root)
+        };
+        (roots().find(|(it, _)| has_url(it)).map(|it| it.1))
+            .or_else(|| inner(url.as_ref()?.as_str()))
+            .or_else(|| roots().find(|(it, _)| it.name == file).map(|it| it.1))
+            .or_else(|| inner(file))
+            .or_else(only_similar)
     }
 }

@@ -175,8 +175,36 @@ fn a_json_reader_accepts_all_that_its_writer_allows() {
         ),
         (bundle("integer"), bundle("string"), "type string"),
         (json!({"$ref": DRAFT_7}), text.clone(), "cannot be checked"),
+        (
+            json!({"$ref": format!("{DRAFT_7}/definitions/stringArray")}),
+            json!({"$ref": format!("{DRAFT_7}/definitions/nonNegativeInteger")}),
+            "cannot be checked",
+        ),
     ] {
         check(SchemaFormat::Json, &reader.to_string(), &writer.to_string(), cause);
+    }
+}
+
+#[test]
+fn a_relative_reference_begins_at_the_id_of_its_schema() {
+    let mut files = [
+        SourceFile { name: "https://example.com/v1/id.json", text: r#"{"type": "integer"}"# },
+        SourceFile { name: "https://example.com/v2/id.json", text: r#"{"type": "string"}"# },
+    ];
+    for _ in 0..2 {
+        files.reverse();
+        let kind = |id: &str, path: &str| {
+            let text = &json!({"$id": id, "properties": {"a": {"$ref": path}}}).to_string();
+            let files = files.iter().map(|it| SourceFile { ..*it }).collect();
+            let source = SchemaSource { format: SchemaFormat::Json, text, files };
+            let schema = crate::json_schema::JsonSchema::parse(&source);
+            let schema = schema.unwrap();
+            schema.text_to_store().map(|_| format!("{:?}", schema.columns().unwrap()[0].kind))
+        };
+        assert_eq!(kind("https://example.com/v1/a.json", "id.json").unwrap(), "BigInt");
+        assert_eq!(kind("https://example.com/v1/a.json", "../v2/id.json").unwrap(), "Text");
+        assert_eq!(kind("urn:a", "v1/id.json").unwrap(), "BigInt");
+        assert!(kind("urn:a", "id.json").unwrap_err().contains("no single one"));
     }
 }
 

@@ -7,8 +7,8 @@ use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, On
 use std::collections::BTreeSet;
 
 /// Types with the same encoding can replace each other.
-#[derive(PartialEq, Eq)]
-enum Encoding {
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Encoding {
     Varint,
     ZigZag,
     Fixed32,
@@ -113,7 +113,7 @@ fn oneof_of(field: &FieldDescriptor) -> Option<OneofDescriptor> {
     field.containing_oneof().filter(|it| !it.is_synthetic())
 }
 
-fn encoding(field: &FieldDescriptor) -> Encoding {
+pub(super) fn encoding(field: &FieldDescriptor) -> Encoding {
     match field.kind() {
         Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Bool | Kind::Enum(_) => {
             Encoding::Varint

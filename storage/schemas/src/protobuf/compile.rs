@@ -50,6 +50,7 @@ pub(super) fn compile(
     }
     let own = parse_file(OWN_NAME, text)?;
     files.extend(stand_ins(&files, &own));
+    files = super::public_imports::flatten(&files, &own)?;
     let link = |imports: &[File], own: File| {
         // Two versions of an import cannot both be loaded. Direct references come after those of other files.
         let files = imports.iter().cloned().chain([own]).map(|it| (it.name().to_owned(), it));

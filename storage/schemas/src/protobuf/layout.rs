@@ -1,5 +1,6 @@
 //! The messages of a file and those that they use, with all that the conversion of a value needs.
 
+use super::compatibility::{Encoding, encoding};
 use super::wire::WireType;
 use crate::limited_json::LimitedJson;
 use crate::schema::quoted;
@@ -53,6 +54,9 @@ pub(super) struct FieldLayout {
     pub(super) key: String,
     /// The keys of its names in later versions.
     pub(super) later_keys: Vec<String>,
+    /// A later version lacks it. A field that has its number after that is another one.
+    pub(super) is_removed: bool,
+    pub(super) encoding: Encoding,
     pub(super) kind: FieldKind,
     pub(super) wire: WireType,
     pub(super) shape: FieldShape,
@@ -252,6 +256,8 @@ impl LayoutBuilder {
             name: field.name().to_owned(),
             key: format!("{}:", serde_json::Value::from(field.name())),
             later_keys: Vec::new(),
+            is_removed: false,
+            encoding: encoding(field),
             kind,
             wire,
             shape,

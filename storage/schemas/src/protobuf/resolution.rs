@@ -1,12 +1,16 @@
 //! Adds to the messages of a writer what a later version says about their fields, as far as a log has columns for them.
 
-use super::layout::{FieldLayout, FieldShape, MessageForm, MessageLayout, ProtobufLayout};
+use super::compatibility::Encoding;
+use super::layout::{
+    FieldKind, FieldLayout, FieldShape, MessageForm, MessageLayout, ProtobufLayout,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl ProtobufLayout {
     /// Gives each field its later name, and adds the defaults of new fields. Returns the changes for a digest.
     pub(crate) fn resolve(&mut self, later: &ProtobufLayout, columns: &BTreeSet<String>) -> String {
         let messages = BTreeMap::from_iter(later.messages.iter().map(|it| (&it.name, it)));
+        self.mark_removed_fields(later, &messages);
         let mut changes = String::new();
         for message in self.messages.iter_mut().filter(|it| it.form == MessageForm::Object) {
             let Some(later_message) = messages.get(&message.name) else { continue };
@@ -18,12 +22,13 @@ impl ProtobufLayout {
                 if keys.contains(&field.key) {
                     continue;
                 }
-                match message.fields.binary_search_by_key(&field.number, |it| it.number) {
-                    Ok(position) => {
-                        message.fields[position].later_keys.push(field.key.clone());
+                let position = position_of(message, field.number);
+                match position.map(|it| &mut message.fields[it]).filter(|it| !it.is_removed) {
+                    Some(written) => {
+                        written.later_keys.push(field.key.clone());
                         changes += &format!("{}.{} is {};", message.name, field.name, field.number);
                     }
-                    Err(_) => {
+                    None => {
                         let default = default_of(field);
                         if default != earlier {
                             changes += &format!("{}.{} = {default:?};", message.name, field.name);
@@ -36,6 +41,41 @@ impl ProtobufLayout {
         }
         changes
     }
+
+    /// A field is also removed if its number gets a type that cannot read it.
+    fn mark_removed_fields(
+        &mut self,
+        later: &ProtobufLayout,
+        later_messages: &BTreeMap<&String, &MessageLayout>,
+    ) {
+        for index in 0..self.messages.len() {
+            let message = &self.messages[index];
+            let Some(later_message) = later_messages.get(&message.name) else { continue };
+            let is_kept = |field: &FieldLayout| {
+                position_of(later_message, field.number).is_some_and(|it| {
+                    later.type_of(&later_message.fields[it]) == self.type_of(field)
+                })
+            };
+            let kept = Vec::from_iter(message.fields.iter().map(is_kept));
+            for (field, is_kept) in self.messages[index].fields.iter_mut().zip(kept) {
+                field.is_removed |= !is_kept;
+            }
+        }
+    }
+
+    /// The encoding, whether it is a list, and the name of a message. That of a map's entries changes with its field.
+    fn type_of<'a>(&'a self, field: &'a FieldLayout) -> (&'a Encoding, bool, Option<&'a str>) {
+        let message = match (field.kind, &field.shape) {
+            (_, FieldShape::Map) => None,
+            (FieldKind::Message(index), _) => Some(self.messages[index].name.as_str()),
+            _ => None,
+        };
+        (&field.encoding, matches!(field.shape, FieldShape::List), message)
+    }
+}
+
+fn position_of(message: &MessageLayout, number: u32) -> Option<usize> {
+    message.fields.binary_search_by_key(&number, |it| it.number).ok()
 }
 
 fn default_of(field: &FieldLayout) -> Option<Vec<u8>> {
@@ -50,22 +90,22 @@ fn default_of(field: &FieldLayout) -> Option<Vec<u8>> {
 fn release_names(message: &mut MessageLayout, later: &MessageLayout) -> String {
     let owners = BTreeMap::from_iter(later.fields.iter().map(|it| (&it.key, it.number)));
     let later_keys = BTreeMap::from_iter(later.fields.iter().map(|it| (it.number, &it.key)));
-    let numbers = BTreeSet::from_iter(message.fields.iter().map(|it| it.number));
+    let kept = message.fields.iter().filter(|it| !it.is_removed);
+    let numbers = BTreeSet::from_iter(kept.map(|it| it.number));
     let mut changes = String::new();
     for field in &mut message.fields {
         let number = field.number;
+        let later_key = later_keys.get(&number).filter(|_| !field.is_removed);
         let is_taken = |key: &String| {
             owners.get(key).is_some_and(|owner| {
-                *owner != number && (later_keys.contains_key(&number) || numbers.contains(owner))
+                *owner != number && (later_key.is_some() || numbers.contains(owner))
             })
         };
         if field.later_keys.extract_if(.., |key| is_taken(key)).count() > 0 {
             changes += &format!("{}.{number} loses a name;", message.name);
         }
         if is_taken(&field.key) {
-            field.key = later_keys
-                .get(&number)
-                .map_or_else(|| format!("\"{number}\":"), |it| (*it).clone());
+            field.key = later_key.map_or_else(|| format!("\"{number}\":"), |it| (*it).clone());
             field.later_keys.retain(|it| *it != field.key);
             message.later_defaults.remove(&field.key);
             changes += &format!("{}.{number} is {};", message.name, field.key);

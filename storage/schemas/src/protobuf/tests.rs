@@ -208,6 +208,17 @@ fn a_later_version_gives_names_and_defaults() {
         // The writer's schema does not know the second field of this value.
         assert_eq!(convert(&writer, b"\x0a\x01o\x15abcd").unwrap(), expected);
     }
+    for (versions, expected) in [
+        (&["int32 b = 1;"][..], r#"{"a":"o","b":0}"#),
+        (&["repeated string b = 1;"], r#"{"a":"o","b":[]}"#),
+        (&["", "string b = 1;"], r#"{"a":"o","b":""}"#),
+        (&["", "string b = 1; string a = 2;"], r#"{"a":"o","b":""}"#),
+        (&["", "string a = 1;"], r#"{"a":"o"}"#),
+    ] {
+        let mut writer = layout("string a = 1;");
+        versions.iter().for_each(|later| _ = writer.resolve(&layout(later), &columns));
+        assert_eq!(convert(&writer, b"\x0a\x01o").unwrap(), expected, "{versions:?}");
+    }
     let date = convert(&layout("google.type.Date d = 1;"), b"\x0a\x07\x08\xe8\x0f\x10\x02\x18\x1d");
     assert_eq!(date.unwrap(), r#"{"d":"2024-02-29"}"#);
 }
@@ -227,6 +238,27 @@ fn a_reference_can_have_another_name_than_its_import() {
         convert(&ProtobufSchema::parse(&source).unwrap().layout(), b"\x0a\0").unwrap(),
         r#"{"c":{"d":null}}"#
     );
+}
+
+#[test]
+fn public_imports_are_followed_to_their_end() {
+    // Each file passes on the `width` files before it.
+    let compile = |count: usize, width: usize, kind: &str, own_imports: usize| {
+        let imports = |end: usize, width: usize| -> String {
+            (end.saturating_sub(width)..end).map(|it| format!("import {kind} '{it}';")).collect()
+        };
+        let texts = Vec::from_iter(
+            (0..count)
+                .map(|it| (it.to_string(), format!("{} message M{it} {{}}", imports(it, width)))),
+        );
+        let files = texts.iter().map(|(name, text)| SourceFile { name, text }).collect();
+        let text = format!("{} message M {{ optional M0 m = 1; }}", imports(count, own_imports));
+        ProtobufSchema::parse(&SchemaSource { files, ..source(&text) }).err().unwrap_or_default()
+    };
+    assert_eq!(compile(40, 1, "public", 1), "");
+    assert_eq!(compile(40, 40, "public", 40), "");
+    assert!(compile(3, 1, "", 1).contains("'M0' is not defined"));
+    assert!(compile(100, 100, "public", 1).contains("too many public imports"));
 }
 
 #[test]

@@ -1,0 +1,117 @@
+"""No id gets a second schema after the log `_schemas` has gone back or is gone."""
+
+import shutil
+from pathlib import Path
+
+from mirroring.mirror import Mirror
+from nodes import Node
+from scenario.checks import eventually
+from scenario.site import Site
+from tiering.cluster import Cluster
+from tiering.log import Log
+from tiering.servers.folder import Folder
+
+from .owners import store
+from .registry import record, register
+
+
+def archive(cluster: Cluster, nodes: list[Node]) -> None:
+    for node in nodes:
+        node.stop()
+        shutil.copytree(node.data, f"{node.data}.archive")
+    start(cluster, nodes)
+
+
+def start(cluster: Cluster, nodes: list[Node]) -> None:
+    if cluster.obelisk in nodes:
+        cluster.obelisk.start()
+    cluster.start(*cluster.pyramids)
+
+
+def roll_back(cluster: Cluster, nodes: list[Node]) -> None:
+    for node in nodes:
+        node.kill()
+        shutil.rmtree(node.data)
+        shutil.copytree(Path(f"{node.data}.archive"), node.data)
+        node.command.append("--restored")
+    start(cluster, nodes)
+    for node in nodes:
+        node.command.pop()
+
+
+def each_rollback_skips_further(site: Site) -> None:
+    cluster = Cluster(site, None)
+    pyramids = list(cluster.pyramids.values())
+    ids = [register(cluster, "s", record("a"))]
+    archive(cluster, pyramids)
+    for field in "bcd":
+        ids.append(register(cluster, "s", record(field)))
+        roll_back(cluster, pyramids)
+    assert ids == sorted(set(ids)), ids
+
+    # These archives are older than the registry.
+    cluster = Cluster(site, None)
+    nodes = [*cluster.pyramids.values(), cluster.obelisk]
+    archive(cluster, nodes)
+    lost = register(cluster, "s", record("a"))
+    roll_back(cluster, nodes)
+    assert register(cluster, "s", record("b")) > lost
+
+
+def a_deleted_log_retires_all_ids(site: Site) -> None:
+    cluster = Cluster(site, None, pyramids=2)
+    for schema_id, is_readable in (500_000, True), (900_000, False):
+        Log(cluster, "_schemas").create({}, partitions=1, replication_factor=1)
+        store(cluster, "s", schema_id, record("a"))
+        leader = Log(cluster, "_schemas").leader()
+        if not is_readable:
+            cluster.kill(leader)
+        cluster.run("log", "delete", "_schemas")
+        if not is_readable:
+            cluster.start(leader)
+        assert register(cluster, "s", record("b")) > schema_id
+        cluster.run("schema", "release")
+        cluster.run("log", "delete", "_schemas")
+
+
+def retired_ids_come_with_a_restored_log(site: Site) -> None:
+    old = Cluster(site, bucket := Folder(site.folder))
+    Log(old, "orders").create({})
+    retired = register(old, "orders-value", record("a"))
+    old.run("schema", "release")
+    old.run("log", "delete", "_schemas")
+    old.run("backup", "now")
+    restore = ["log", "restore", "orders", "--from", old.id]
+    for flags in [], ["--accept-other-schemas"]:
+        new = Cluster(site, bucket)
+        new.run(*restore, *flags)
+        assert register(new, "orders-value", record("b")) > retired
+    new = Cluster(site, bucket)
+    register(new, "other-value", record("b"))
+    assert "schemas-differ" in new.run_once(*restore).stderr
+
+
+def a_mirror_notices_other_schemas(site: Site) -> None:
+    old = Cluster(site, None)
+    register(old, "orders-value", record("a"))
+    Log(old, "orders").create({})
+    new = Mirror(site, old.bootstrap())
+    new.mirror("create")
+    new.wait_for_end("_schemas/0", 1)
+    again = ["--from-scratch", "--log", "_schemas"]
+    new.mirror("resume", *again)
+    new.wait_for_end("_schemas/0", 1)
+
+    old.run("schema", "release")
+    old.run("log", "delete", "_schemas")
+    Log(old, "_schemas").create({}, partitions=1)
+    store(old, "orders-value", 1, record("b"))
+    store(old, "other-value", 2, record("c"))
+    assert "schema 1 is missing or different" in new.refused("resume", *again)
+    new.mirror("resume", *again, "--accept-data-loss")
+    new.wait_for_end("_schemas/0", 2)
+
+    # The other logs are promoted later.
+    new.mirror("promote", "--log", "_schemas")
+    store(old, "later-value", 3, record("d"))
+    eventually(lambda: str(new.status()["problems"]), lambda it: "schema 3 of" in it, "a problem")
