@@ -6,8 +6,10 @@
 use crate::backoff::{AWAITED_PAUSE_MAX, next_pause};
 use crate::backups::{Backups, overtaken, with_remedy};
 use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
-use pyralog_directory::{Directory, LostCommits};
-use pyralog_model::{ApiError, ClusterId, CounterNumber, ErrorCode, LogNumber, PartitionId};
+use pyralog_directory::{Directory, LogEntry, LostCommits};
+use pyralog_model::{
+    ApiError, ClusterId, CounterNumber, ErrorCode, LogNumber, PartitionId, RegistryOwner,
+};
 use pyralog_tier::{BackupCatalog, newest_until};
 use ractor::ActorProcessingErr;
 use std::sync::Arc;
@@ -104,6 +106,19 @@ impl Backups {
                 .lost_commits;
         }
         if lacks_one(&saved) { self.save_catalog().await } else { Ok(()) }
+    }
+
+    /// Must succeed before a manifest names new schemas. A restore takes them only if the catalog says that they are
+    /// those of Pyralog's registry.
+    pub(crate) async fn save_registry_owner(&self, log: LogNumber) -> Result<(), ApiError> {
+        let is_owned = |entry: &LogEntry| {
+            entry.number == log && entry.settings.registry_owner() == RegistryOwner::Pyralog
+        };
+        if !self.directory().log_by_number(log).is_some_and(is_owned) {
+            return Ok(());
+        }
+        let saved = self.folder().catalogs().newest_readable().await?.0.unwrap_or_default();
+        if saved.logs.iter().any(is_owned) { Ok(()) } else { self.save_catalog().await }
     }
 
     /// The newest catalog of a cluster in the bucket.

@@ -1,7 +1,7 @@
 """No id gets a second schema after the log `_schemas` has gone back or is gone."""
 
 import shutil
-from pathlib import Path
+import subprocess
 
 from mirroring.mirror import Mirror
 from nodes import Node
@@ -15,10 +15,15 @@ from .owners import store
 from .registry import record, register
 
 
+def copy(source: object, target: object) -> None:
+    """An Obelisk has a large sparse file."""
+    subprocess.run(["cp", "-a", "--sparse=always", str(source), str(target)], check=True)
+
+
 def archive(cluster: Cluster, nodes: list[Node]) -> None:
     for node in nodes:
         node.stop()
-        shutil.copytree(node.data, f"{node.data}.archive")
+        copy(node.data, f"{node.data}.archive")
     start(cluster, nodes)
 
 
@@ -32,7 +37,7 @@ def roll_back(cluster: Cluster, nodes: list[Node]) -> None:
     for node in nodes:
         node.kill()
         shutil.rmtree(node.data)
-        shutil.copytree(Path(f"{node.data}.archive"), node.data)
+        copy(f"{node.data}.archive", node.data)
         node.command.append("--restored")
     start(cluster, nodes)
     for node in nodes:

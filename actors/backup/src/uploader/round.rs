@@ -104,6 +104,7 @@ impl Uploader {
     async fn upload_round(&self, round: &mut UploadRound) -> Result<(), ApiError> {
         if round.next.end < round.end {
             self.backups.save_losses_of(self.served.log.id()).await?;
+            self.backups.save_registry_owner(self.served.log.id().log).await?;
         }
         let began = Instant::now();
         while round.next.end < round.end {
