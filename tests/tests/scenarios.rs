@@ -84,8 +84,8 @@ scenarios! { mirroring
 
 scenarios! { schemas
     "needs namespaces": api, limits, commands, serializers, required, adoption, adoption_restored,
-        mirrored, restored, rollbacks, deleted, retired, other_source, stale_node, kills, avro_pairs,
-        protobuf_values;
+        mirrored, restored, rollbacks, emptied, deleted, retired, other_source, stale_node, kills,
+        avro_pairs, protobuf_values;
     "needs namespaces and Node": javascript, secure;
     "soak: needs namespaces": many_kills, many_avro_pairs;
 }

@@ -14,7 +14,7 @@ use pyralog_api::{
 use pyralog_directory::{CounterEntry, Directory};
 use pyralog_model::{
     ApiError, CounterMode, CounterName, CounterNameError, CounterNumber, ErrorCode, NodeNumber,
-    Operation, ResourceType,
+    Operation, RETIRED_SCHEMA_IDS, ResourceType,
 };
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -108,6 +108,12 @@ pub async fn raise(
     JsonBody(RaiseCounterRequest { to }): JsonBody<RaiseCounterRequest>,
 ) -> Result<Json<RaiseCounterResponse>, HttpError> {
     let name = Directory::user_counter_name(&name)?;
+    if name.as_str() == RETIRED_SCHEMA_IDS {
+        let message = format!(
+            "the counter '{name}' belongs to the schema registry, and needs no raise after a restore"
+        );
+        return Err(ApiError::new(ErrorCode::RequestInvalid, message).into());
+    }
     let index = context.pharaoh.raise_counter(&name, to.0).await?;
     let directory = context.pharaoh.hub().directory();
     let counter = directory.counter(&name).expect("a counter is never deleted");

@@ -16,7 +16,7 @@ pub(crate) struct FollowerJob {
 }
 
 /// Starts the upload of the log after an append, because no value can be read without its schema.
-pub(crate) struct UploaderJob {
+pub(crate) struct BackupJob {
     registry: Arc<Registry>,
     has_news: bool,
 }
@@ -48,13 +48,13 @@ impl PeriodicJob for FollowerJob {
     }
 }
 
-impl UploaderJob {
-    pub(crate) fn new(registry: Arc<Registry>) -> UploaderJob {
-        UploaderJob { registry, has_news: false }
+impl BackupJob {
+    pub(crate) fn new(registry: Arc<Registry>) -> BackupJob {
+        BackupJob { registry, has_news: false }
     }
 }
 
-impl PeriodicJob for UploaderJob {
+impl PeriodicJob for BackupJob {
     async fn run(&mut self, _: &Vitals) -> JobResult {
         let shen = &self.registry.shen;
         if let Some(log) =

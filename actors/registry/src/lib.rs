@@ -9,7 +9,7 @@
 //! |---|---|
 //! | `writer` | decides and appends one change at a time, under the leadership in which it has read the log |
 //! | `follower` | reads the log each second, so that the node knows the schemas when the leader is away |
-//! | `uploader` | starts the upload of new records |
+//! | `backup` | starts the upload of new records |
 
 mod registry;
 mod session;

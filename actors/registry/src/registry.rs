@@ -1,6 +1,6 @@
 //! The handle of the registry on a Pyramid, and its subtree.
 
-use crate::jobs::{FollowerJob, UploaderJob};
+use crate::jobs::{BackupJob, FollowerJob};
 use crate::orders::QueuedOrder;
 use crate::session::RegistrySession;
 use crate::writer::WriterJob;
@@ -48,7 +48,7 @@ impl Registry {
         let children = vec![
             ChildSpec::job("writer", "registry-writer", self, WriterJob::new),
             ChildSpec::job("follower", "registry-follower", self, FollowerJob::new),
-            ChildSpec::job("uploader", "registry-uploader", self, |it| ready(UploaderJob::new(it))),
+            ChildSpec::job("backup", "registry-backup", self, |it| ready(BackupJob::new(it))),
         ];
         ChildSpec::supervisor("registry", move |_| SupervisorSpec::one_for_one(children.clone()))
     }

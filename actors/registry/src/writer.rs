@@ -22,6 +22,8 @@ use tokio::time::timeout;
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// More gaps between two epochs come from a restore, which can skip any number of them.
 const LOSSES_MAX: u32 = 100;
+/// This is far less than a skip.
+const UNRETIRED_IDS_MAX: i32 = 10_000;
 const RESTORE_SPREAD: u128 = 1_000_000;
 
 pub(crate) struct WriterJob {
@@ -77,11 +79,14 @@ impl WriterJob {
             true => self.registry.known(),
             false => self.state_after_losses(log).await?,
         };
-        // Another loss can take the record of the skip, and would then skip to the same id.
-        if let Some(last) = state.unused_skip() {
-            self.registry.shen.view().retire_schema_ids(last).await?;
-        }
+        let (last, has_just_skipped) = (state.last_id(), state.has_just_skipped());
         let plan = off_thread(move || state.plan(&change)).await?;
+        // After a loss, only the Obelisks know of a skip or of a high imported id.
+        if let Some(id) = plan.outcome.id.filter(|id| *id > last)
+            && (has_just_skipped || id / UNRETIRED_IDS_MAX > last / UNRETIRED_IDS_MAX)
+        {
+            self.registry.shen.view().retire_schema_ids(id - 1).await?;
+        }
         self.append(log, &plan.records).await.map(|()| plan.outcome)
     }
 
@@ -92,7 +97,9 @@ impl WriterJob {
     ) -> Result<Arc<RegistryState>, RegistryError> {
         let state = self.whole_state(log).await?;
         let (view, is_empty) = (self.registry.shen.view(), log.watermarks()?.high == Offset::ZERO);
-        let losses = log.losses_since_last_record().min(LOSSES_MAX);
+        // Only the node that has lost all records can tell its log from a new one, and another one may lead by now.
+        let may_be_emptied = is_empty && log.is_just_recovered();
+        let losses = log.losses_since_last_record().clamp(may_be_emptied.into(), LOSSES_MAX);
         if !is_empty && losses == 0 || ClusterBug::RegistryReusesIds.is_planted() {
             return Ok(state);
         }

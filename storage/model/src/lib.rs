@@ -42,7 +42,7 @@ pub use identity::{
 pub use log_name::{ACTORS_LOG, AUDIT_LOG, LogName, LogNameError};
 pub use log_settings::{
     CleanupPolicy, CleanupSettings, LOG_BATCH_BYTES_MAX, LogSettings, MIN_IN_SYNC_REPLICAS,
-    RegistryOwner, SCHEMAS_LOG, SettingError, SettingRow, TimestampLimits,
+    RETIRED_SCHEMA_IDS, RegistryOwner, SCHEMAS_LOG, SettingError, SettingRow, TimestampLimits,
 };
 pub use numbers::{LeaderEpoch, Lsn, Offset};
 pub use partitioner::partition_of;

@@ -15,7 +15,7 @@ mod tiering;
 mod timestamps;
 
 pub use cleanup::{CleanupPolicy, CleanupSettings};
-pub use schemas::{RegistryOwner, SCHEMAS_LOG};
+pub use schemas::{RETIRED_SCHEMA_IDS, RegistryOwner, SCHEMAS_LOG};
 pub use timestamps::TimestampLimits;
 
 use crate::Durability;

@@ -160,9 +160,9 @@ impl RegistryState {
         self.last_skipped_id = self.last_skipped_id.max(last);
     }
 
-    /// The last skipped id, if no schema has got a later one.
-    pub fn unused_skip(&self) -> Option<i32> {
-        Some(self.last_skipped_id).filter(|last| *last > 0 && *last == self.last_id())
+    /// True if ids were skipped, and no schema has got a later one.
+    pub fn has_just_skipped(&self) -> bool {
+        self.last_skipped_id > 0 && self.last_skipped_id == self.last_id()
     }
 
     /// The greatest id that is used or skipped.

@@ -36,9 +36,7 @@ pub(crate) struct JsonSchema {
 
 impl JsonSchema {
     pub(crate) fn parse(source: &SchemaSource<'_>) -> Result<JsonSchema, String> {
-        let files = source.files.iter().map(|file| Ok((file.name, JsonText::parse(file.text)?)));
-        let references = files.collect::<Result<_, String>>()?;
-        Ok(JsonSchema { documents: Document::all(references, JsonText::parse(source.text)?) })
+        Document::all(source).map(|documents| JsonSchema { documents })
     }
 
     fn own(&self) -> &JsonText {

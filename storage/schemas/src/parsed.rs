@@ -19,6 +19,15 @@ pub(crate) struct SchemaSource<'a> {
     pub(crate) text: &'a str,
     /// Each comes after those that it uses.
     pub(crate) files: Vec<SourceFile<'a>>,
+    /// For each file, and then for the schema itself, the positions of the files that it names.
+    pub(crate) references: Vec<Vec<usize>>,
+}
+
+impl<'a> SchemaSource<'a> {
+    /// A schema without references.
+    pub(crate) fn new(format: SchemaFormat, text: &'a str) -> SchemaSource<'a> {
+        SchemaSource { format, text, files: Vec::new(), references: Vec::new() }
+    }
 }
 
 #[derive(Debug)]

@@ -15,6 +15,7 @@ use pyralog_model::{
     ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, RecordsError, decode_records,
 };
 use serde_json::Value;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use uuid::Uuid;
@@ -312,13 +313,12 @@ impl RegistryState {
         schema: &'a SchemaText,
         targets: &[usize],
     ) -> Result<SchemaSource<'a>, String> {
-        let mut source =
-            SchemaSource { format: schema.format, text: &schema.text, files: Vec::new() };
+        let mut source = SchemaSource::new(schema.format, &schema.text);
         self.collect_files(
             schema,
             targets,
             REFERENCES_DEPTH_MAX,
-            &mut BTreeSet::new(),
+            &mut BTreeMap::new(),
             &mut source,
         )?;
         match source.bytes() <= SOURCE_BYTES_MAX {
@@ -329,20 +329,24 @@ impl RegistryState {
         }
     }
 
+    /// Adds the files of the references, and then the list of these references. `visited` has the position of each added file.
     fn collect_files<'a>(
         &'a self,
         schema: &'a SchemaText,
         targets: &[usize],
         depth_left: usize,
-        visited: &mut BTreeSet<(&'a str, usize)>,
+        visited: &mut BTreeMap<(&'a str, usize), Option<usize>>,
         source: &mut SchemaSource<'a>,
     ) -> Result<(), String> {
+        let mut own = Vec::new();
         for (reference, target) in schema.references.iter().zip(targets) {
             let too_deep =
                 || format!("its references are nested more than {REFERENCES_DEPTH_MAX} times");
             let (stored, depth_left) =
                 (&self.schemas[*target], depth_left.checked_sub(1).ok_or_else(too_deep)?);
-            if visited.insert((&reference.name, *target)) {
+            let key = (reference.name.as_str(), *target);
+            if let Entry::Vacant(entry) = visited.entry(key) {
+                entry.insert(None);
                 if visited.len() > REFERENCES_MAX {
                     return Err(format!("it uses more than {REFERENCES_MAX} other schemas"));
                 } else if stored.schema.format != source.format {
@@ -358,9 +362,12 @@ impl RegistryState {
                     visited,
                     source,
                 )?;
+                visited.insert(key, Some(source.files.len()));
                 source.files.push(SourceFile { name: &reference.name, text: &stored.schema.text });
             }
+            own.extend(visited[&key]);
         }
+        source.references.push(own);
         Ok(())
     }
 

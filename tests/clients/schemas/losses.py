@@ -5,14 +5,14 @@ import subprocess
 
 from mirroring.mirror import Mirror
 from nodes import Node
-from scenario.checks import eventually
+from scenario.checks import equal, eventually
 from scenario.site import Site
 from tiering.cluster import Cluster
 from tiering.log import Log
 from tiering.servers.folder import Folder
 
 from .owners import store
-from .registry import record, register
+from .registry import ask, record, register
 
 
 def copy(source: object, target: object) -> None:
@@ -61,6 +61,28 @@ def each_rollback_skips_further(site: Site) -> None:
     lost = register(cluster, "s", record("a"))
     roll_back(cluster, nodes)
     assert register(cluster, "s", record("b")) > lost
+
+
+def an_emptied_log_skips_at_any_leader(site: Site) -> None:
+    for lost in 1, 100_001:
+        cluster = Cluster(site, None)
+        pyramids = list(cluster.pyramids.values())
+        Log(cluster, "orders").create({})
+        archive(cluster, pyramids)
+        ask(cluster, "PUT", "/mode", {"mode": "IMPORT"})
+        imported = {"schema": record("a"), "id": lost}
+        equal(ask(cluster, "POST", "/subjects/s/versions", imported)["id"], lost)
+        roll_back(cluster, pyramids)
+        cluster.add_pyramids(1)
+        cluster.run("node", "drain", "pyramid-1", "--wait")
+        assert register(cluster, "s", record("b")) > lost
+    raised = cluster.run_once("counter", "raise", "pyralog.retired-schema-ids", f"--to={2**32}")
+    assert "needs no raise" in raised.stderr
+
+    cluster.run("schema", "release")
+    cluster.run("schema", "adopt")
+    cluster.obelisk.kill()
+    register(cluster, "s", record("c"))
 
 
 def a_deleted_log_retires_all_ids(site: Site) -> None:

@@ -5,16 +5,15 @@
 use super::SchemaLog;
 use crate::view::ClusterView;
 use pyralog_directory::FeatureLevel;
-use pyralog_model::{ApiError, CounterMode, CounterName, ErrorCode};
+use pyralog_model::{ApiError, CounterMode, CounterName, ErrorCode, RETIRED_SCHEMA_IDS};
 
-const COUNTER: &str = "pyralog.retired-schema-ids";
 const ID_BITS: u64 = u32::MAX as u64;
 /// The ids that count as used if a registry cannot be read. They leave room for 20 such deletions.
 const UNREAD_IDS: i32 = 100_000_000;
 
 /// The greatest retired id among the counters of a backup, or 0.
 pub fn last_retired_schema_id_in(counters: &[(CounterName, CounterMode, u64)]) -> i32 {
-    counters.iter().find(|it| it.0.as_str() == COUNTER).map_or(0, |it| id_in(it.2))
+    counters.iter().find(|it| it.0.as_str() == RETIRED_SCHEMA_IDS).map_or(0, |it| id_in(it.2))
 }
 
 fn id_in(value: u64) -> i32 {
@@ -38,7 +37,10 @@ impl ClusterView {
     /// # Errors
     /// `obelisk-away`.
     pub async fn retire_schema_ids(&self, last: i32) -> Result<(), ApiError> {
-        if last <= 0 || self.directory().level() < FeatureLevel::PROPERTIES {
+        let directory = self.directory();
+        let known =
+            directory.counter(&counter()).map_or(0, |it| directory.counter_floor(it.number));
+        if last <= id_in(known) || directory.level() < FeatureLevel::PROPERTIES {
             return Ok(());
         }
         self.pharaoh.create_counter(counter(), CounterMode::Exact).await?;
@@ -76,5 +78,5 @@ impl SchemaLog {
 }
 
 fn counter() -> CounterName {
-    COUNTER.parse().expect("it is a valid name")
+    RETIRED_SCHEMA_IDS.parse().expect("it is a valid name")
 }

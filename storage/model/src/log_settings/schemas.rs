@@ -4,6 +4,8 @@ use super::{LogSettings, parse_boolean};
 
 /// The log of a schema registry. The values of other logs refer to it.
 pub const SCHEMAS_LOG: &str = "_schemas";
+/// The counter with the greatest id that no new schema may get.
+pub const RETIRED_SCHEMA_IDS: &str = "pyralog.retired-schema-ids";
 /// Who writes to the log `_schemas`. Users cannot set it.
 pub(super) const REGISTRY: &str = "pyralog.registry";
 const REQUIRED: &str = "pyralog.schema.required";

@@ -2,6 +2,7 @@
 
 use super::subschemas;
 use crate::json_text::JsonText;
+use crate::parsed::SchemaSource;
 use crate::schema::quoted;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -29,6 +30,8 @@ pub(super) struct Document {
     url: Url,
     /// Its `$id`, or else that URL.
     id: Url,
+    /// The positions of its own references, with their names relative to it.
+    references: Vec<(usize, Url)>,
     pub(super) json: JsonText,
     /// The inner schemas with an `$id` or an anchor, each with its positions among the `subschemas` from the root on.
     named: BTreeMap<String, Vec<usize>>,
@@ -48,13 +51,18 @@ pub(super) struct SchemaNode<'a> {
 
 impl Document {
     /// The references, and then the schema itself.
-    pub(super) fn all(references: Vec<(&str, JsonText)>, own: JsonText) -> Vec<Document> {
-        let own = Document::new("", &Url::parse(DEFAULT_BASE).expect("it is valid"), own);
-        let references =
-            references.into_iter().map(|(name, json)| Document::new(name, &own.id, json));
-        let mut all = Vec::from_iter(references);
+    pub(super) fn all(source: &SchemaSource<'_>) -> Result<Vec<Document>, String> {
+        let base = Url::parse(DEFAULT_BASE).expect("it is valid");
+        let (own, mut all) = (Document::new("", &base, JsonText::parse(source.text)?), Vec::new());
+        for file in &source.files {
+            all.push(Document::new(file.name, &own.id, JsonText::parse(file.text)?));
+        }
         all.push(own);
-        all
+        for (document, positions) in all.iter_mut().zip(&source.references) {
+            let with_url = |it: &usize| (*it, joined(&document.id, source.files[*it].name));
+            document.references = positions.iter().map(with_url).collect();
+        }
+        Ok(all)
     }
 
     fn new(name: &str, base: &Url, json: JsonText) -> Document {
@@ -63,7 +71,15 @@ impl Document {
         collect_metaschemas(&json.value, &mut metaschemas);
         let url = joined(base, name);
         let id = with_id(&url, &json.value);
-        Document { name: name.to_owned(), url, id, json, named, metaschemas }
+        Document {
+            name: name.to_owned(),
+            url,
+            id,
+            references: Vec::new(),
+            json,
+            named,
+            metaschemas,
+        }
     }
 
     fn find(&self, name: &str) -> Option<&Value> {
@@ -176,47 +192,51 @@ impl<'a> SchemaNode<'a> {
             .or_else(|| Some(self.at(self.documents[self.document].metaschemas.get(url)?)))
     }
 
-    /// A reference can be named by its whole URL, or by a path. If the rules of the specification find none, the only
-    /// document with a similar name counts.
+    /// The references of this document come first, because those of others can have the same names.
     fn find_file(self, file: &str) -> Option<SchemaNode<'a>> {
-        let roots = || {
-            (0..self.documents.len())
-                .rev()
-                .map(|it| (&self.documents[it], SchemaNode::root(self.documents, it)))
-        };
         let document = &self.documents[self.document];
-        let base = match std::ptr::eq(self.base, &document.json.value) {
-            true => document.id.clone(),
-            false => with_id(&document.id, self.base),
+        let url = match std::ptr::eq(self.base, &document.json.value) {
+            true => document.id.join(file).ok(),
+            false => with_id(&document.id, self.base).join(file).ok(),
         };
-        let url = base.join(file).ok();
-        let has_url =
-            |it: &Document| url.as_ref().is_some_and(|url| [&it.id, &it.url].contains(&url));
-        let inner = |name: &str| {
-            let own = (document, SchemaNode::root(self.documents, self.document));
-            [own].into_iter().chain(roots()).find_map(|(it, root)| Some(root.at(it.find(name)?)))
+        let root = |position: usize| SchemaNode::root(self.documents, position);
+        let inner = |position: usize| {
+            let mut names = url.iter().map(Url::as_str).chain([file]);
+            Some(root(position).at(names.find_map(|it| self.documents[position].find(it))?))
         };
-        let relative = |name: &'_ str| name.trim_start_matches(['.', '/']).to_owned();
+        let exact = |candidates: &[(usize, &Url)]| {
+            let positions = || candidates.iter().map(|it| it.0);
+            let with_own = || [self.document].into_iter().chain(positions());
+            let has_id = |it: &usize| Some(&self.documents[*it].id) == url.as_ref();
+            (candidates.iter().find(|it| Some(it.1) == url.as_ref()).map(|it| it.0))
+                .or_else(|| positions().find(|it| self.documents[*it].name == file))
+                .or_else(|| with_own().find(has_id))
+                .map(root)
+                .or_else(|| with_own().find_map(inner))
+        };
+        let own = Vec::from_iter(document.references.iter().map(|(it, url)| (*it, url)));
+        exact(&own).or_else(|| {
+            let all = Vec::from_iter(self.documents.iter().map(|it| &it.url).enumerate().rev());
+            let similar = |candidates| self.only_similar(file, candidates).map(root);
+            exact(&all).or_else(|| similar(&own)).or_else(|| similar(&all))
+        })
+    }
+
+    /// People name references by the ends of their URLs, or by paths that begin in another folder.
+    fn only_similar(self, file: &str, candidates: &[(usize, &Url)]) -> Option<usize> {
         let ends_with = |long: &str, short: &str| {
-            long.strip_suffix(short).is_some_and(|rest| rest.is_empty() || rest.ends_with('/'))
+            let rest = long.strip_suffix(short.trim_start_matches(['.', '/']));
+            rest.is_some_and(|rest| rest.is_empty() || rest.ends_with('/'))
         };
-        let is_similar = |name: &str| {
-            !name.is_empty()
-                && (ends_with(name, &relative(file)) || ends_with(file, &relative(name)))
-        };
-        let only_similar = || {
-            let mut similar = roots().filter(|(it, root)| {
-                is_similar(&it.name) || root.value["$id"].as_str().is_some_and(is_similar)
-            });
-            let (first, root) = similar.next()?;
-            similar
-                .all(|(it, _)| it.name == first.name || it.json.value == first.json.value)
-                .then_some(root)
-        };
-        (roots().find(|(it, _)| has_url(it)).map(|it| it.1))
-            .or_else(|| inner(url.as_ref()?.as_str()))
-            .or_else(|| roots().find(|(it, _)| it.name == file).map(|it| it.1))
-            .or_else(|| inner(file))
-            .or_else(only_similar)
+        let is_similar =
+            |name: &str| !name.is_empty() && (ends_with(name, file) || ends_with(file, name));
+        let documents = candidates.iter().map(|it| (it.0, &self.documents[it.0]));
+        let mut similar = documents.filter(|(_, it)| {
+            is_similar(&it.name) || it.json.value["$id"].as_str().is_some_and(is_similar)
+        });
+        let (position, first) = similar.next()?;
+        let is_only =
+            similar.all(|(_, it)| it.name == first.name || it.json.value == first.json.value);
+        is_only.then_some(position)
     }
 }

@@ -4,7 +4,7 @@ use super::*;
 use serde_json::{Value, json};
 
 fn parse(format: SchemaFormat, text: &str) -> Result<ParsedSchema, String> {
-    let source = SchemaSource { format, text, files: Vec::new() };
+    let source = SchemaSource::new(format, text);
     let parsed = ParsedSchema::parse(&source)?;
     parsed.text_to_store(&source).map(|_| parsed)
 }
@@ -196,7 +196,7 @@ fn a_relative_reference_begins_at_the_id_of_its_schema() {
         let kind = |id: &str, path: &str| {
             let text = &json!({"$id": id, "properties": {"a": {"$ref": path}}}).to_string();
             let files = files.iter().map(|it| SourceFile { ..*it }).collect();
-            let source = SchemaSource { format: SchemaFormat::Json, text, files };
+            let source = SchemaSource { files, ..SchemaSource::new(SchemaFormat::Json, text) };
             let schema = crate::json_schema::JsonSchema::parse(&source);
             let schema = schema.unwrap();
             schema.text_to_store().map(|_| format!("{:?}", schema.columns().unwrap()[0].kind))
@@ -205,6 +205,26 @@ fn a_relative_reference_begins_at_the_id_of_its_schema() {
         assert_eq!(kind("https://example.com/v1/a.json", "../v2/id.json").unwrap(), "Text");
         assert_eq!(kind("urn:a", "v1/id.json").unwrap(), "BigInt");
         assert!(kind("urn:a", "id.json").unwrap_err().contains("no single one"));
+    }
+}
+
+#[test]
+fn each_json_schema_finds_its_own_references_first() {
+    let file = |name, text| SourceFile { name, text };
+    for name in ["id.json", "./id.json"] {
+        let text = json!({"properties": {"a": {"$ref": name}, "b": {"$ref": "other/id.json"}}});
+        let text = text.to_string();
+        let source = SchemaSource {
+            files: vec![
+                file(name, r#"{"type": "string"}"#),
+                file("id.json", r#"{"type": "integer"}"#),
+                file("other/id.json", r#"{"$ref": "id.json"}"#),
+            ],
+            references: vec![vec![], vec![], vec![1], vec![0, 2]],
+            ..SchemaSource::new(SchemaFormat::Json, &text)
+        };
+        let columns = crate::json_schema::JsonSchema::parse(&source).unwrap().columns().unwrap();
+        assert_eq!(format!("{:?} {:?}", columns[0].kind, columns[1].kind), "Text BigInt");
     }
 }
 

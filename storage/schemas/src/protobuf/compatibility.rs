@@ -20,6 +20,13 @@ pub(super) enum Encoding {
     Group,
 }
 
+impl Encoding {
+    /// A list of such values has another encoding than a single one.
+    pub(super) fn can_be_packed(&self) -> bool {
+        !matches!(self, Encoding::Bytes | Encoding::Message | Encoding::Group)
+    }
+}
+
 pub(super) fn compare(reader: &FileDescriptor, writer: &FileDescriptor, obstacles: &mut Obstacles) {
     if reader.package_name() != writer.package_name() {
         let (own, written) = (quoted(reader.package_name()), quoted(writer.package_name()));
@@ -97,13 +104,11 @@ fn compare_types(
     let is_renamed = messages.as_ref().is_some_and(|(a, b)| {
         a.full_name() != b.full_name() && !a.is_map_entry() && !b.is_map_entry()
     });
-    let can_be_packed =
-        !matches!(encoding(own), Encoding::Bytes | Encoding::Message | Encoding::Group);
     if encoding(own) != encoding(written) || is_renamed {
         let (from, to) = (type_name(&written.kind()), type_name(&own.kind()));
         obstacles.add(own.full_name(), format!("the type {from} cannot be read as {to}"));
         return None;
-    } else if can_be_packed && own.is_list() != written.is_list() {
+    } else if encoding(own).can_be_packed() && own.is_list() != written.is_list() {
         obstacles.add(own.full_name(), "it is repeated in only one of the versions");
     }
     messages

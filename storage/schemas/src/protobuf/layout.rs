@@ -54,7 +54,7 @@ pub(super) struct FieldLayout {
     pub(super) key: String,
     /// The keys of its names in later versions.
     pub(super) later_keys: Vec<String>,
-    /// A later version lacks it. A field that has its number after that is another one.
+    /// A later version lacks it. A field that then has its number and a new name is another one.
     pub(super) is_removed: bool,
     pub(super) encoding: Encoding,
     pub(super) kind: FieldKind,

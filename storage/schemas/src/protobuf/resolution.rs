@@ -42,7 +42,7 @@ impl ProtobufLayout {
         changes
     }
 
-    /// A field is also removed if its number gets a type that cannot read it.
+    /// A field is also removed if its number gets a type that cannot read it. It can return with its name.
     fn mark_removed_fields(
         &mut self,
         later: &ProtobufLayout,
@@ -52,25 +52,29 @@ impl ProtobufLayout {
             let message = &self.messages[index];
             let Some(later_message) = later_messages.get(&message.name) else { continue };
             let is_kept = |field: &FieldLayout| {
-                position_of(later_message, field.number).is_some_and(|it| {
-                    later.type_of(&later_message.fields[it]) == self.type_of(field)
+                let found =
+                    position_of(later_message, field.number).map(|it| &later_message.fields[it]);
+                found.is_some_and(|it| {
+                    let has_its_name = it.key == field.key || field.later_keys.contains(&it.key);
+                    later.type_of(it) == self.type_of(field) && (!field.is_removed || has_its_name)
                 })
             };
             let kept = Vec::from_iter(message.fields.iter().map(is_kept));
             for (field, is_kept) in self.messages[index].fields.iter_mut().zip(kept) {
-                field.is_removed |= !is_kept;
+                field.is_removed = !is_kept;
             }
         }
     }
 
-    /// The encoding, whether it is a list, and the name of a message. That of a map's entries changes with its field.
+    /// The encoding, whether it is a list of numbers, and the name of a message. That of a map's entries changes with its field.
     fn type_of<'a>(&'a self, field: &'a FieldLayout) -> (&'a Encoding, bool, Option<&'a str>) {
         let message = match (field.kind, &field.shape) {
             (_, FieldShape::Map) => None,
             (FieldKind::Message(index), _) => Some(self.messages[index].name.as_str()),
             _ => None,
         };
-        (&field.encoding, matches!(field.shape, FieldShape::List), message)
+        let is_list = matches!(field.shape, FieldShape::List);
+        (&field.encoding, is_list && field.encoding.can_be_packed(), message)
     }
 }
 

@@ -27,7 +27,7 @@ const EVERYTHING: &str = r#"
 "#;
 
 fn source(text: &str) -> SchemaSource<'_> {
-    SchemaSource { format: SchemaFormat::Protobuf, text, files: Vec::new() }
+    SchemaSource::new(SchemaFormat::Protobuf, text)
 }
 
 fn parse(text: &str) -> Result<ProtobufSchema, String> {
@@ -210,7 +210,8 @@ fn a_later_version_gives_names_and_defaults() {
     }
     for (versions, expected) in [
         (&["int32 b = 1;"][..], r#"{"a":"o","b":0}"#),
-        (&["repeated string b = 1;"], r#"{"a":"o","b":[]}"#),
+        (&["repeated string b = 1;"], r#"{"a":"o","b":"o"}"#),
+        (&["", "string a = 1;", "string b = 1;"], r#"{"a":"o","b":"o"}"#),
         (&["", "string b = 1;"], r#"{"a":"o","b":""}"#),
         (&["", "string b = 1; string a = 2;"], r#"{"a":"o","b":""}"#),
         (&["", "string a = 1;"], r#"{"a":"o"}"#),
