@@ -4,7 +4,17 @@ from functools import partial
 
 from scenario.runner import Scenarios, main
 
-from . import api, commands, faults, losses, oracles, owners, required, rights, serializers
+from . import (
+    api,
+    commands,
+    faults,
+    losses,
+    oracles,
+    owners,
+    required,
+    rights,
+    serializers,
+)
 
 SCENARIOS: Scenarios = {
     "api": api.the_client_of_confluent_uses_each_route,

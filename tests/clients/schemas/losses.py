@@ -73,8 +73,10 @@ def an_emptied_log_skips_at_any_leader(site: Site) -> None:
         imported = {"schema": record("a"), "id": lost}
         equal(ask(cluster, "POST", "/subjects/s/versions", imported)["id"], lost)
         roll_back(cluster, pyramids)
-        cluster.add_pyramids(1)
-        cluster.run("node", "drain", "pyramid-1", "--wait")
+        cluster.add_pyramids(2)
+        cluster.run("log", "alter", "_schemas", "--replication-factor=3")
+        Log(cluster, "_schemas").wait_in_sync()
+        cluster.kill("pyramid-1")
         assert register(cluster, "s", record("b")) > lost
     raised = cluster.run_once("counter", "raise", "pyralog.retired-schema-ids", f"--to={2**32}")
     assert "needs no raise" in raised.stderr
