@@ -74,7 +74,12 @@ fn a_node_with_records_gets_a_second_disk() {
     node.stop().unwrap();
     let verified = binary::run(["verify", plan.data_dir.to_str().unwrap(), "-o", "json"]);
     let report: serde_json::Value = serde_json::from_str(&verified.stdout).unwrap();
-    assert_eq!((&report["findings"], &report["partitions"]), (&json!([]), &json!(4)), "{report}");
+    // The stop can interrupt the indexer between a new file and its manifest.
+    let is_unfinished_index = |it: &serde_json::Value| {
+        it["severity"] == "note" && it["path"].as_str().unwrap().contains("/keys/")
+    };
+    assert!(report["findings"].as_array().unwrap().iter().all(is_unfinished_index), "{report}");
+    assert_eq!(report["partitions"], 4, "{report}");
 }
 
 #[test]
