@@ -58,6 +58,7 @@ def changed(chance: random.Random, schema: Any, in_union: bool = False) -> Any:
         schema |= {"name": schema["name"] + "x", "aliases": [schema["name"]] * chance.randrange(2)}
     elif "symbols" in schema:
         schema["symbols"] = chance.sample("ABCD", 3)
+        schema.pop("default", None)
         schema |= {"default": schema["symbols"][0]} if choice < 4 else {}
     elif "size" in schema:
         schema["size"] = chance.choice([1, 2])
