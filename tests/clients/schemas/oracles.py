@@ -76,6 +76,16 @@ def changed(chance: random.Random, schema: Any, in_union: bool = False) -> Any:
     return schema
 
 
+def has_wrong_default(schema: Any) -> bool:
+    """Python's library accepts any default, but the specification demands one of the field's type."""
+    if isinstance(schema, dict):
+        has_null_default = schema.get("default", "") is None
+        if has_null_default and "null" not in schema["type"]:
+            return True
+        schema = list(schema.values())
+    return isinstance(schema, list) and any(map(has_wrong_default, schema))
+
+
 def avro_agrees_with_python(pairs: int, site: Site) -> None:
     cluster, chance = Cluster(site, None), random.Random(site.seed)
     verdicts: Counter[bool] = Counter()
@@ -90,6 +100,9 @@ def avro_agrees_with_python(pairs: int, site: Site) -> None:
             expected = result.compatibility is SchemaCompatibilityType.compatible
             path = f"/compatibility/subjects/s{number}/versions/1?verbose=true"
             found = ask(cluster, "POST", path, {"schema": json.dumps(reader)})
+            if has_wrong_default(reader) and "default does not have its type" in str(found):
+                note(f"a wrong default in pair {verdicts.total()}")
+                expected = False
             assert found.get("is_compatible") == expected, (reader, writer, found, result.messages)
             verdicts[expected] += 1
     note(f"compatible and incompatible pairs: {verdicts}")
