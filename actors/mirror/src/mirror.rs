@@ -125,7 +125,7 @@ impl Mirror {
     pub(crate) fn stop(&self, id: PartitionId, cause: ApiError) {
         let is_new = self.change(id, |led| {
             (led.current_until, led.obstacle) = (None, None);
-            (led.progress.accepts_loss, led.progress.accepts_gap) = (false, false);
+            (led.progress.accepts_missed_tombstones, led.progress.accepts_gap) = (false, false);
             let is_new = led.stop.is_none();
             led.stop.get_or_insert_with(|| cause.clone());
             is_new

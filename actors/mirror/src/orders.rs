@@ -190,7 +190,8 @@ impl Mirror {
                         .take()
                         .is_some_and(|cause| cause.code != ErrorCode::MirrorDiverged);
                     if may_have_gap && lossy.contains(&id.log) {
-                        (led.progress.accepts_loss, led.progress.accepts_gap) = (true, true);
+                        (led.progress.accepts_missed_tombstones, led.progress.accepts_gap) =
+                            (true, true);
                     }
                 }
                 self.leaders_changed.notify_one();

@@ -54,7 +54,7 @@ pub(crate) struct CopyProgress {
     /// The partition cannot have missed a tombstone that was written before this time.
     pub(crate) complete_ms: i64,
     /// An operator has accepted that tombstones are missing. That holds until the partition has caught up.
-    pub(crate) accepts_loss: bool,
+    pub(crate) accepts_missed_tombstones: bool,
     /// An operator has accepted that the source has removed the next offsets. A later gap needs another consent.
     pub(crate) accepts_gap: bool,
 }
@@ -282,7 +282,7 @@ impl PartitionMirror {
         let (progress, end) = (&mut self.progress, self.tail.end);
         assert!(self.position >= end, "no offset is copied twice");
         if let Some((_, time_ms)) = self.target.take_if(|(target, _)| end >= *target) {
-            (progress.complete_ms, progress.accepts_loss) =
+            (progress.complete_ms, progress.accepts_missed_tombstones) =
                 (progress.complete_ms.max(time_ms), false);
         }
         self.target.get_or_insert((fetched.stable_end, asked_ms));
@@ -291,7 +291,7 @@ impl PartitionMirror {
         }
         let may_lack_tombstone = |kept_ms| asked_ms.saturating_sub(progress.complete_ms) > kept_ms;
         if read.has_removals
-            && !progress.accepts_loss
+            && !progress.accepts_missed_tombstones
             && self.rules.source_tombstone_ms.is_some_and(may_lack_tombstone)
         {
             let message = format!(

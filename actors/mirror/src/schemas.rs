@@ -38,9 +38,8 @@ pub(crate) async fn check_may_replace(
     let cause = if shen.view().log(SCHEMAS_LOG).is_some() {
         let (own, mut theirs) = (shen.schemas().current().await?, SourceSchemas::default());
         theirs.read(source, metadata).await?;
-        let conflict = tokio::task::spawn_blocking(move || theirs.state.first_conflict_with(&own));
-        let conflict = conflict.await.map_err(|_| ApiError::unavailable("the node"))?;
-        conflict.map(|id| format!("schema {id} is missing or different at the source"))
+        let conflict = pyralog_shen::schema_conflict(theirs.state, own).await?;
+        conflict.map(|what| format!("{what} is missing or different at the source"))
     } else {
         let has_retired = shen.view().last_retired_schema_id().await? > 0;
         has_retired.then(|| "values may have the ids of the deleted log _schemas".to_owned())

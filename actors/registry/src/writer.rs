@@ -24,7 +24,6 @@ const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 const LOSSES_MAX: u32 = 100;
 /// This is far less than a skip.
 const UNRETIRED_IDS_MAX: i32 = 10_000;
-const RESTORE_SPREAD: u128 = 1_000_000;
 
 pub(crate) struct WriterJob {
     registry: Arc<Registry>,
@@ -118,12 +117,8 @@ impl WriterJob {
         losses: u32,
         retired: i32,
     ) -> Result<(), RegistryError> {
-        // Two restores of one backup must not continue with the same id.
-        let chance =
-            self.registry.shen.view().cluster_id().0 ^ self.registry.clock.wall().0 as u128;
-        let spread = if self.was_restored() { (chance % RESTORE_SPREAD) as i32 } else { 0 };
-        let last = retired.max(state.last_id()).saturating_add(spread);
-        self.append(log, &[state.skip_ids(losses as u16, last)]).await
+        let now_ms = self.registry.clock.wall().0;
+        self.append(log, &[state.skip_ids(losses as u16, retired, now_ms)]).await
     }
 
     /// True after a restore of the whole cluster, from a bucket or from archives.

@@ -51,7 +51,7 @@ pub use records::{
     RecordReader, Records, RecoveredPartition, StartedRead, ValidatedAppend, ValidatedBatches,
     VisibleRecord,
 };
-pub use schema_log::{SchemaLog, last_retired_schema_id_in};
+pub use schema_log::{SchemaLog, last_retired_schema_id_in, schema_conflict};
 pub use shen::{NodeIdentity, Shen, ShenSettings};
 pub use tier::{
     BackupReport, LogPoints, PartitionBackup, RestoreProgress, Tier, UploadOrder, UploadSlot,

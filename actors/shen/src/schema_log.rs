@@ -50,6 +50,21 @@ struct ReadPosition {
     rebuilt: Option<RegistryState>,
 }
 
+/// Names the first schema or skipped id of `other` that `registry` does not have in the same way.
+///
+/// # Errors
+/// `unavailable` while the node stops.
+pub async fn schema_conflict(
+    registry: Arc<RegistryState>,
+    other: Arc<RegistryState>,
+) -> Result<Option<String>, ApiError> {
+    let compare = move || {
+        let id = registry.first_conflict_with(&other)?;
+        Some(if other.has_id(id) { format!("schema {id}") } else { format!("the skipped id {id}") })
+    };
+    tokio::task::spawn_blocking(compare).await.map_err(|_| ApiError::unavailable("the node"))
+}
+
 impl SchemaLog {
     pub(crate) fn new(records: &Records) -> SchemaLog {
         SchemaLog { records: records.for_registry() }
@@ -104,11 +119,10 @@ impl SchemaLog {
     /// # Errors
     /// `schemas-differ`; as `current`.
     pub async fn check_has_all_of(&self, other: Arc<RegistryState>) -> Result<(), ApiError> {
-        let own = self.current().await?;
-        let conflict = tokio::task::spawn_blocking(move || own.first_conflict_with(&other)).await;
-        conflict.map_err(|_| ApiError::unavailable("the node"))?.map_or(Ok(()), |id| {
+        let conflict = schema_conflict(self.current().await?, other).await?;
+        conflict.map_or(Ok(()), |what| {
             let message = format!(
-                "schema {id} of the other cluster is missing or different here, so its values could be read with a wrong schema. \
+                "{what} of the other cluster is missing or different here, so its values could be read with a wrong schema. \
                  A restore or a new mirror accepts that with --accept-other-schemas"
             );
             Err(ApiError::new(ErrorCode::SchemasDiffer, message))

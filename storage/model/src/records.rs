@@ -26,6 +26,7 @@ mod raw;
 mod rewrite;
 mod single;
 mod validation;
+mod values;
 
 pub use builder::BatchBuilder;
 pub use mirrored::{as_mirrored, batch_from_offset};
@@ -36,6 +37,7 @@ pub use raw::{
 pub use rewrite::{rewrite_batch, with_append_time};
 pub use single::{find_record, may_have_keys};
 pub use validation::{BATCH_RECORDS_BYTES_MAX, RecordsSummary, validate_records};
+pub use values::BatchValues;
 
 /// The attribute bit of a record that is a delta.
 const DELTA_BIT: u8 = 1;

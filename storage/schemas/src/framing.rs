@@ -10,7 +10,6 @@ use pyralog_model::RecordHeader;
 use std::fmt;
 use uuid::Uuid;
 
-const VALUE_HEADER: &str = "__value_schema_id";
 /// Messages are not nested more often.
 const INDEXES_MAX: i64 = 100;
 
@@ -36,6 +35,14 @@ pub(crate) struct Framing<'a> {
 }
 
 impl SchemaPointer {
+    /// The name of the header that can name the schema of a value.
+    pub const HEADER: &str = "__value_schema_id";
+
+    /// The value of that header. The last one counts.
+    pub fn header_among(headers: &[RecordHeader]) -> Option<&[u8]> {
+        headers.iter().rfind(|header| header.key == SchemaPointer::HEADER)?.value.as_deref()
+    }
+
     /// The schema of a record's value.
     pub fn of_record(value: &[u8], headers: &[RecordHeader]) -> Option<SchemaPointer> {
         Some(Framing::in_headers(value, headers).or_else(|| Framing::in_value(value))?.pointer)
@@ -45,14 +52,16 @@ impl SchemaPointer {
     /// An Avro value can begin like a framing.
     pub fn of_value_in_log(
         value: &[u8],
-        headers: &[RecordHeader],
+        header: Option<&[u8]>,
         of_log: Option<(i32, bool)>,
     ) -> Option<SchemaPointer> {
         let in_value = || {
             Framing::in_value(value).filter(|_| of_log.is_none_or(|(_, is_protobuf)| is_protobuf))
         };
-        let named = Framing::in_headers(value, headers).or_else(in_value);
-        named.map(|it| it.pointer).or(of_log.map(|(id, _)| SchemaPointer::Id(id)))
+        let in_header = header.and_then(SchemaPointer::split).map(|it| it.0);
+        in_header
+            .or_else(|| Some(in_value()?.pointer))
+            .or(of_log.map(|(id, _)| SchemaPointer::Id(id)))
     }
 
     /// Reads the text of a GUID.
@@ -90,8 +99,7 @@ impl<'a> Framing<'a> {
     }
 
     pub(crate) fn in_headers(value: &'a [u8], headers: &'a [RecordHeader]) -> Option<Framing<'a>> {
-        let header = headers.iter().rfind(|header| header.key == VALUE_HEADER)?;
-        let (pointer, rest) = SchemaPointer::split(header.value.as_deref()?)?;
+        let (pointer, rest) = SchemaPointer::split(SchemaPointer::header_among(headers)?)?;
         Some(Framing { pointer, in_header: Some(rest), data: value })
     }
 

@@ -200,8 +200,13 @@ impl RegistryState {
         Arc::ptr_eq(one, other) || self.has_content_of(one, self, other)
     }
 
-    /// The first id of another registry that has no schema here, or another one. Its values can also have the ids that it
-    /// has skipped, so none of those may have a schema here, or get one later.
+    /// True if a schema has this id, also a deleted one.
+    pub fn has_id(&self, id: i32) -> bool {
+        self.by_id.contains_key(&id)
+    }
+
+    /// Returns the first id that conflicts with another registry. An id conflicts if its schema is missing or different here.
+    /// An id that the other registry has skipped conflicts if this registry uses it or can still assign it.
     pub fn first_conflict_with(&self, other: &RegistryState) -> Option<i32> {
         let is_here = |theirs: &StoredSchema| {
             let own = self.by_id.get(&theirs.id).into_iter().flatten();

@@ -178,8 +178,8 @@ impl RegistryState {
             ),
             ("NOOP", _) => {
                 if let Some(last) = number("lastSkippedId") {
-                    (self.last_skipped_id, self.adopted) =
-                        (self.last_skipped_id.max(last), self.schemas.len());
+                    self.mark_skipped(last);
+                    self.adopted = self.schemas.len();
                 }
             }
             ("DELETE_SUBJECT" | "CLEAR_SUBJECT" | "CONTEXT", _) => {}

@@ -116,6 +116,11 @@ def a_restore_reuses_no_id(site: Site) -> None:
     empty.run("log", "restore", "_schemas", "--from", old.id, "--newest")
     empty.run(*restore)
     equal(empty.sql(query), ["1,,"])
+    twin = Cluster(site, store)
+    twin.run("log", "restore", "_schemas", "--from", old.id, "--newest")
+    ids = {register(empty, f"{name}-value", record(name)) for name in "ghi"}
+    time.sleep(0.1)
+    assert ids.isdisjoint(register(twin, f"{name}-value", record(name)) for name in "jkl")
 
     without = Cluster(site, store)
     without.run(*restore)

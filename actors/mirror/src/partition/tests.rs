@@ -151,7 +151,7 @@ fn only_a_removal_after_a_long_lag_can_hide_a_tombstone() {
         is_log_compacted: true,
         begins_at_zero: false,
     };
-    for (next, now_ms, accepts_loss, stops) in [
+    for (next, now_ms, accepts_missed_tombstones, stops) in [
         (9, 1_001, false, true),
         (9, 1_000, false, false),
         (5, 9_000, false, false),
@@ -163,7 +163,7 @@ fn only_a_removal_after_a_long_lag_can_hide_a_tombstone() {
         let mut machine = PartitionMirror::new(
             tail,
             rules,
-            CopyProgress { accepts_loss, ..CopyProgress::default() },
+            CopyProgress { accepts_missed_tombstones, ..CopyProgress::default() },
         );
         source.answer(&mut machine, now_ms, 1).unwrap();
         assert_eq!(source.answer(&mut machine, now_ms, 1).is_err(), stops, "{next} at {now_ms}");
@@ -174,7 +174,8 @@ fn only_a_removal_after_a_long_lag_can_hide_a_tombstone() {
 fn a_consent_covers_one_gap() {
     let source = Source { batches: vec![SourceBatch::new(9..10, 0)], ..Source::default() };
     let tail = LocalTail { end: Offset(5), ..LocalTail::default() };
-    let progress = CopyProgress { accepts_loss: true, accepts_gap: true, ..Default::default() };
+    let progress =
+        CopyProgress { accepts_missed_tombstones: true, accepts_gap: true, ..Default::default() };
     let mut machine = PartitionMirror::new(tail, RemovalRules::default(), progress);
     // The start moves again before anything is copied.
     machine.on_start(Offset(7), None).unwrap();

@@ -3,10 +3,7 @@
 use super::SchemaLog;
 use crate::view::LogMetadata;
 use bytes::Bytes;
-use pyralog_model::{
-    ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, Compression, ErrorCode, RecordHeader,
-    decode_records,
-};
+use pyralog_model::{ApiError, BatchHeader, BatchValues, Compression, ErrorCode, RecordHeader};
 use pyralog_schemas::SchemaPointer;
 use std::collections::BTreeSet;
 
@@ -83,7 +80,7 @@ impl SchemaLog {
         let Some(value) = value.filter(|_| log.settings.requires_schemas()) else { return Ok(()) };
         let pointer = SchemaPointer::of_value_in_log(
             value,
-            &Vec::from_iter(headers),
+            SchemaPointer::header_among(&Vec::from_iter(headers)),
             self.schema_of_log(log),
         );
         let pointer = pointer.ok_or_else(|| refusal(log, "the value names no schema"))?;
@@ -98,15 +95,18 @@ fn pointers_in(
     batches: &[(BatchHeader, Bytes)],
     of_log: Option<(i32, bool)>,
 ) -> Result<BTreeSet<SchemaPointer>, String> {
-    let mut pointers = BTreeSet::new();
+    let (mut pointers, mut previous) = (BTreeSet::new(), None);
     for (header, batch) in batches {
-        let records = decode_records(header, batch, BATCH_RECORDS_BYTES_MAX)
-            .map_err(|error| error.to_string())?;
-        for (index, record) in records.enumerate() {
-            let record = record.map_err(|error| error.to_string())?;
-            let Some(value) = &record.value else { continue };
-            let pointer = SchemaPointer::of_value_in_log(value, &record.headers, of_log);
-            pointers.insert(pointer.ok_or_else(|| format!("record {index} of a batch names no schema; use a serializer of a schema registry"))?);
+        let values = BatchValues::of(header, batch).map_err(|error| error.to_string())?;
+        for (index, record) in values.with_header(SchemaPointer::HEADER).enumerate() {
+            let (Some(value), header) = record.map_err(|error| error.to_string())? else {
+                continue;
+            };
+            let pointer = SchemaPointer::of_value_in_log(value, header, of_log);
+            let pointer = pointer.ok_or_else(|| format!("record {index} of a batch names no schema; use a serializer of a schema registry"))?;
+            if previous.replace(pointer) != Some(pointer) {
+                pointers.insert(pointer);
+            }
             if pointers.len() > SCHEMAS_MAX {
                 return Err(format!("a batch names more than {SCHEMAS_MAX} schemas"));
             }

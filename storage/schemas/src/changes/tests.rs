@@ -90,7 +90,7 @@ fn a_deleted_schema_returns_with_its_id() {
     );
     assert!(registry.state.versions_with(SchemaPointer::Id(2)).is_err());
     assert_eq!(registry.register("a", avro(r#""string""#), None), Ok((3, 1)));
-    registry.append(registry.state.skip_ids(2, 0));
+    registry.append(registry.state.skip_ids(2, 0, 0));
     assert_eq!(registry.register("c", avro(r#""null""#), None), Ok((200_004, 1)));
 }
 
@@ -160,7 +160,7 @@ fn an_adopted_schema_keeps_its_id_in_a_new_subject() {
     registry.append_foreign(
         json!({"subject": "a", "version": 1, "id": 7, "schema": enumeration(&["A"]).text}),
     );
-    registry.append(registry.state.skip_ids(1, 0));
+    registry.append(registry.state.skip_ids(1, 0, 0));
     assert_eq!(registry.register("b", enumeration(&["A"]), None), Ok((7, 1)));
     let lax = enumeration(&["no-name"]);
     registry.append_foreign(json!({"subject": "lax", "version": 1, "id": 6, "schema": lax.text}));
@@ -232,7 +232,7 @@ fn the_records_of_the_first_version_stay_readable() {
             is_forced: false,
         })
         .unwrap();
-    registry.append(registry.state.skip_ids(1, 0));
+    registry.append(registry.state.skip_ids(1, 0, 0));
     let lines: String = registry
         .log
         .iter()
@@ -272,4 +272,17 @@ proptest! {
             prop_assert!(ids.len() <= 4);
         }
     }
+}
+
+#[test]
+fn a_later_restore_of_one_backup_skips_further() {
+    let after_skip = |retired, now_ms| {
+        let mut registry = TestRegistry::default();
+        registry.append(registry.state.skip_ids(1, retired, now_ms));
+        registry.state.last_id()
+    };
+    let now_ms = 1_800_000_000_000;
+    assert_eq!(after_skip(0, now_ms + 60_000) - after_skip(0, now_ms), 60_000);
+    assert_eq!(after_skip(7, now_ms + 60_000) - after_skip(0, now_ms), 60_007);
+    assert_eq!(after_skip(i32::MAX - 5, now_ms), i32::MAX);
 }

@@ -10,7 +10,7 @@ use url::Url;
 
 /// Stands for the folder of a schema that has no absolute `$id`. It is deep, because paths can begin with `..`.
 const DEFAULT_BASE: &str = "file:///1/2/3/4/5/6/7/8/";
-/// A longer `$id` is no base for relative paths.
+/// A longer `$id` or name has no URL, like an invalid one. Only its text finds such a document.
 const URL_BYTES_MAX: usize = 2_000;
 
 const AFTER_DRAFT_7: [&str; 7] = [
@@ -27,11 +27,11 @@ pub(super) struct Document {
     /// The name of the reference.
     name: String,
     /// That name, relative to the schema that is being parsed.
-    url: Url,
+    url: Option<Url>,
     /// Its `$id`, or else that URL.
-    id: Url,
+    id: Option<Url>,
     /// The positions of its own references, with their names relative to it.
-    references: Vec<(usize, Url)>,
+    references: Vec<(usize, Option<Url>)>,
     pub(super) json: JsonText,
     /// The inner schemas with an `$id` or an anchor, each with its positions among the `subschemas` from the root on.
     named: BTreeMap<String, Vec<usize>>,
@@ -52,7 +52,7 @@ pub(super) struct SchemaNode<'a> {
 impl Document {
     /// The references, and then the schema itself.
     pub(super) fn all(source: &SchemaSource<'_>) -> Result<Vec<Document>, String> {
-        let base = Url::parse(DEFAULT_BASE).expect("it is valid");
+        let base = Url::parse(DEFAULT_BASE).ok();
         let (own, mut all) = (Document::new("", &base, JsonText::parse(source.text)?), Vec::new());
         for file in &source.files {
             all.push(Document::new(file.name, &own.id, JsonText::parse(file.text)?));
@@ -65,7 +65,7 @@ impl Document {
         Ok(all)
     }
 
-    fn new(name: &str, base: &Url, json: JsonText) -> Document {
+    fn new(name: &str, base: &Option<Url>, json: JsonText) -> Document {
         let (mut named, mut metaschemas) = (BTreeMap::new(), BTreeMap::new());
         collect_names(&json.value, &mut Vec::new(), &mut named);
         collect_metaschemas(&json.value, &mut metaschemas);
@@ -90,12 +90,14 @@ impl Document {
     }
 }
 
-fn joined(base: &Url, path: &str) -> Url {
-    let path = path.split('#').next().filter(|it| it.len() <= URL_BYTES_MAX);
-    path.and_then(|it| base.join(it).ok()).unwrap_or_else(|| base.clone())
+fn joined(base: &Option<Url>, path: &str) -> Option<Url> {
+    match path.split('#').next().filter(|it| it.len() <= URL_BYTES_MAX)? {
+        "" => base.clone(),
+        path => Url::options().base_url(base.as_ref()).parse(path).ok(),
+    }
 }
 
-fn with_id(base: &Url, schema: &Value) -> Url {
+fn with_id(base: &Option<Url>, schema: &Value) -> Option<Url> {
     joined(base, schema["$id"].as_str().or(schema["id"].as_str()).unwrap_or_default())
 }
 
@@ -196,19 +198,20 @@ impl<'a> SchemaNode<'a> {
     fn find_file(self, file: &str) -> Option<SchemaNode<'a>> {
         let document = &self.documents[self.document];
         let url = match std::ptr::eq(self.base, &document.json.value) {
-            true => document.id.join(file).ok(),
-            false => with_id(&document.id, self.base).join(file).ok(),
+            true => joined(&document.id, file),
+            false => joined(&with_id(&document.id, self.base), file),
         };
         let root = |position: usize| SchemaNode::root(self.documents, position);
         let inner = |position: usize| {
             let mut names = url.iter().map(Url::as_str).chain([file]);
             Some(root(position).at(names.find_map(|it| self.documents[position].find(it))?))
         };
-        let exact = |candidates: &[(usize, &Url)]| {
+        let is_url = |other: &Option<Url>| url.is_some() && *other == url;
+        let exact = |candidates: &[(usize, &Option<Url>)]| {
             let positions = || candidates.iter().map(|it| it.0);
             let with_own = || [self.document].into_iter().chain(positions());
-            let has_id = |it: &usize| Some(&self.documents[*it].id) == url.as_ref();
-            (candidates.iter().find(|it| Some(it.1) == url.as_ref()).map(|it| it.0))
+            let has_id = |it: &usize| is_url(&self.documents[*it].id);
+            (candidates.iter().find(|it| is_url(it.1)).map(|it| it.0))
                 .or_else(|| positions().find(|it| self.documents[*it].name == file))
                 .or_else(|| with_own().find(has_id))
                 .map(root)
@@ -223,7 +226,7 @@ impl<'a> SchemaNode<'a> {
     }
 
     /// People name references by the ends of their URLs, or by paths that begin in another folder.
-    fn only_similar(self, file: &str, candidates: &[(usize, &Url)]) -> Option<usize> {
+    fn only_similar(self, file: &str, candidates: &[(usize, &Option<Url>)]) -> Option<usize> {
         let ends_with = |long: &str, short: &str| {
             let rest = long.strip_suffix(short.trim_start_matches(['.', '/']));
             rest.is_some_and(|rest| rest.is_empty() || rest.ends_with('/'))

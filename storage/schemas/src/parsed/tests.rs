@@ -209,6 +209,26 @@ fn a_relative_reference_begins_at_the_id_of_its_schema() {
 }
 
 #[test]
+fn a_name_without_a_url_is_not_the_url_of_its_schema() {
+    let long = "x".repeat(3_000);
+    for (id, name) in [("urn:a", "other.json"), ("https://example.com/a", long.as_str())] {
+        let text = json!({
+            "$id": id,
+            "$defs": {"n": {"type": "integer"}},
+            "properties": {"own": {"$ref": format!("{id}#/$defs/n")}, "other": {"$ref": format!("{name}#/$defs/n")}},
+        })
+        .to_string();
+        let source = SchemaSource {
+            files: vec![SourceFile { name, text: r#"{"$defs": {"n": {"type": "string"}}}"# }],
+            references: vec![vec![], vec![0]],
+            ..SchemaSource::new(SchemaFormat::Json, &text)
+        };
+        let columns = crate::json_schema::JsonSchema::parse(&source).unwrap().columns().unwrap();
+        assert_eq!(format!("{:?} {:?}", columns[0].kind, columns[1].kind), "BigInt Text");
+    }
+}
+
+#[test]
 fn each_json_schema_finds_its_own_references_first() {
     let file = |name, text| SourceFile { name, text };
     for name in ["id.json", "./id.json"] {

@@ -19,16 +19,16 @@ pub(super) fn flatten(imports: &[File], own: &File) -> Result<Vec<File>, String>
     let direct = imports.iter().map(|file| (file.name(), public_of(file.file_descriptor_proto())));
     let mut public = PublicImports { direct: direct.collect(), steps: 0 };
     let of_own = &own.file_descriptor_proto().dependency;
-    let passed_to_own = public.behind(of_own)?;
+    let passed_to_own = public.transitive_closure(of_own)?;
     let flatten_one = |file: &File| {
         let proto = file.file_descriptor_proto();
-        let mut added = public.behind(&proto.dependency)?;
+        let mut added = public.transitive_closure(&proto.dependency)?;
         if added.is_empty() && proto.public_dependency.is_empty() {
             return Ok(file.clone());
         }
         let name = [file.name().to_owned()];
         let passed_on = match of_own.contains(&name[0]) && !passed_to_own.contains(file.name()) {
-            true => public.behind(&name)?,
+            true => public.transitive_closure(&name)?,
             false => BTreeSet::new(),
         };
         let mut proto = proto.clone();
@@ -49,7 +49,7 @@ fn public_of(file: &FileDescriptorProto) -> Vec<&str> {
 
 impl<'a> PublicImports<'a> {
     /// All files that these pass on to their importers.
-    fn behind(&mut self, paths: &[String]) -> Result<BTreeSet<&'a str>, String> {
+    fn transitive_closure(&mut self, paths: &[String]) -> Result<BTreeSet<&'a str>, String> {
         let mut all = BTreeSet::new();
         // The compiler also follows each import alone, so the steps limit its time too.
         for path in paths {
