@@ -277,7 +277,7 @@ proptest! {
 #[test]
 fn a_later_restore_of_one_backup_skips_further() {
     let after_skip = |retired, now_ms| {
-        let mut registry = TestRegistry::default();
+        let mut registry = Registry::default();
         registry.append(registry.state.skip_ids(1, retired, now_ms));
         registry.state.last_id()
     };

@@ -224,7 +224,8 @@ fn a_name_without_a_url_is_not_the_url_of_its_schema() {
             ..SchemaSource::new(SchemaFormat::Json, &text)
         };
         let columns = crate::json_schema::JsonSchema::parse(&source).unwrap().columns().unwrap();
-        assert_eq!(format!("{:?} {:?}", columns[0].kind, columns[1].kind), "BigInt Text");
+        let kinds = Vec::from_iter(columns.iter().map(|it| format!("{} {:?}", it.name, it.kind)));
+        assert_eq!(kinds, ["other Text", "own BigInt"]);
     }
 }
 
