@@ -30,6 +30,7 @@ AREAS = {
         "kafka groups tools",
         "clients consumer_protocol expectations transactions groups exactly_once offsets",
     ),
+    "queues": ("shares", "queues"),
     "sql": (
         "query columns postgres",
         "analytics sql statements expressions queries sessions judge",

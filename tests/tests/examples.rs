@@ -61,6 +61,17 @@ fn a_group_shares_its_work() {
 }
 
 #[test]
+fn workers_retry_their_failed_jobs() {
+    let said = run("queue.sh");
+    assert_eq!(
+        (said.matches("accept ").count(), said.matches("release ").count()),
+        (30, 6),
+        "{said}"
+    );
+    assert!(said.lines().last().is_some_and(|letter| letter.contains("nobody")), "{said}");
+}
+
+#[test]
 fn the_board_of_delays_agrees_with_sql() {
     let said = run("delays.sh");
     let words: Vec<_> = said.split_whitespace().collect();

@@ -82,6 +82,12 @@ scenarios! { mirroring
     "soak: needs namespaces": many_kills;
 }
 
+scenarios! { queues
+    "needs namespaces": commands, scheduled, limits, kinds_of_logs, restored, rolled_back, secure,
+        lost_shard, kills;
+    "soak: needs namespaces": many_kills;
+}
+
 scenarios! { schemas
     "needs namespaces": api, limits, commands, serializers, required, adoption, adoption_restored,
         mirrored, restored, rollbacks, emptied, deleted, retired, other_source, stale_node, kills,

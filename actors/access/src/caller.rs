@@ -1,5 +1,9 @@
 //! The principal of a request, and the only place that asks the rules.
 
+mod stored;
+
+pub use stored::StoredCaller;
+
 use crate::access::lock;
 use crate::audit::{AuditEvent, AuditOutcome, MANAGEMENT};
 use crate::proof::LoginProof;

@@ -24,7 +24,7 @@ mod sasl;
 mod scram;
 
 pub use access::{Access, AccessSettings};
-pub use caller::{Caller, grant_command};
+pub use caller::{Caller, StoredCaller, grant_command};
 pub use client::{ClientInfo, LOGIN_TIMEOUT};
 pub use oidc::{OidcKeySource, OidcProvider, OidcSettings};
 pub use pyralog_directory::QuotaKind;

@@ -16,13 +16,27 @@ pub struct GroupListEntry {
     pub name: String,
     /// `Empty`, `PreparingRebalance`, `CompletingRebalance`, `Reconciling`, `Stable` or `Dead`.
     pub state: String,
-    /// `classic`, or `consumer` if the coordinator assigns the partitions.
+    /// `classic`, `consumer` if the coordinator assigns the partitions, or `share`.
     #[serde(default = "classic")]
     pub group_type: String,
     /// `consumer`, or another type. Empty if the group only has offsets.
     pub protocol_type: String,
     /// The number of members.
     pub member_count: usize,
+}
+
+impl GroupListEntry {
+    /// The entry of a share group.
+    pub fn of_share_group(name: String, member_count: usize) -> GroupListEntry {
+        let state = if member_count == 0 { "Empty" } else { "Stable" }.to_owned();
+        GroupListEntry {
+            name,
+            state,
+            group_type: "share".to_owned(),
+            protocol_type: "share".to_owned(),
+            member_count,
+        }
+    }
 }
 
 /// Earlier releases have only classic groups, and do not name the type.
@@ -46,6 +60,9 @@ pub struct GroupDetails {
     pub members: Vec<GroupMember>,
     /// The committed offsets, by log and partition. Partitions without an offset are included.
     pub offsets: Vec<GroupOffset>,
+    /// Only a share group has it. Such a group has no offsets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share: Option<crate::ShareGroupDetails>,
 }
 
 /// A member of a group.

@@ -22,6 +22,7 @@ mod readiness;
 mod record;
 mod registry;
 mod shards;
+mod share;
 mod sql;
 mod status;
 mod trigger;
@@ -97,6 +98,11 @@ pub use registry::{
 };
 pub use shards::{
     ActorShards, LostShard, RecoverShardsRequest, RecoverShardsResponse, SplitShardsRequest,
+};
+pub use share::{
+    AlterShareGroupRequest, CreateShareGroupRequest, LockedRecord, ReceiptsRequest,
+    ReceiptsResponse, RetryResponse, ShareGroupDetails, ShareMember, SharePartition, TakeRequest,
+    TakeResponse,
 };
 pub use sql::{SqlColumn, SqlFormat, SqlLine, SqlRequest, SqlSummary};
 pub use status::{LaneLease, ObeliskEndpointStatus, StatusResponse};

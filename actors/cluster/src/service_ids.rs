@@ -62,6 +62,12 @@ pub enum CallServiceId {
     Mirrors = 32,
     /// A change for the writer of the schema registry: `pyralog_registry`.
     RegistryWriter = 33,
+    /// Keeps the name of a share group from consumer groups: `pyralog_groups`.
+    ReserveGroupName = 34,
+    /// An order for the shard of a share group: `pyralog_shares`.
+    ShareShards = 35,
+    /// An order for the queues of the partitions that a Pyramid leads: `pyralog_shares`.
+    ShareQueues = 36,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

@@ -12,7 +12,7 @@ use crate::{GROUPS_LOG, Groups};
 use futures::future::try_join_all;
 use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId};
 use pyralog_shen::{Shen, Watermarks};
-use requests::{DescribeGroup, DescribedGroup, ListGroups, ListedGroups};
+use requests::{DescribeGroup, DescribedGroup, ListGroups, ListedGroups, ReserveName};
 use std::collections::BTreeSet;
 
 /// Reads consumer groups, wherever they are coordinated. Clones are cheap.
@@ -33,6 +33,24 @@ impl ClusterGroups {
         let (to_list, to_describe) = (self.groups.clone(), self.groups.clone());
         self.shen.answer(move |ListGroups| list_own(to_list.clone()));
         self.shen.answer(move |DescribeGroup(group)| describe_own(to_describe.clone(), group));
+        let to_reserve = self.groups.clone();
+        self.shen.answer(move |request| reserve_own(to_reserve.clone(), request));
+    }
+
+    /// Reserves a name for a share group, or releases it.
+    ///
+    /// # Errors
+    /// `group-exists` if a consumer group has the name; `group-not-found` if a released name was not reserved.
+    pub async fn set_reserved(&self, name: &str, is_reserved: bool) -> Result<(), ApiError> {
+        let request = || ReserveName { name: name.to_owned(), is_reserved };
+        // The first group creates the log of the groups, perhaps on another node.
+        let own = reserve_own(self.groups.clone(), request()).await;
+        match (own, self.coordinator(name)) {
+            (Err(error), Some(node)) if error.code == ErrorCode::Elsewhere => {
+                self.shen.ask(node, request()).await?
+            }
+            (own, _) => own,
+        }
     }
 
     /// The node that coordinates a group, if it is not this one.
@@ -156,6 +174,10 @@ async fn describe_own(groups: Groups, group: String) -> Result<DescribedGroup, A
     Ok(DescribedGroup::new(description, offsets))
 }
 
+async fn reserve_own(groups: Groups, request: ReserveName) -> Result<(), ApiError> {
+    groups.set_reserved(&request.name, request.is_reserved).await.map_err(api_error)
+}
+
 fn is_earlier_release(error: &ApiError) -> bool {
     error.code == ErrorCode::NotSupported
 }
@@ -166,6 +188,7 @@ pub(crate) fn api_error(error: GroupError) -> ApiError {
         GroupError::Loading => ApiError::unavailable("the group's coordinator"),
         GroupError::Unavailable(cause) => cause,
         GroupError::NotFound => ApiError::new(ErrorCode::GroupNotFound, error.to_string()),
+        GroupError::OtherType(_) => ApiError::new(ErrorCode::GroupExists, error.to_string()),
         GroupError::InvalidGroup => ApiError::new(ErrorCode::GroupNameInvalid, error.to_string()),
         _ => ApiError::new(ErrorCode::RequestInvalid, error.to_string()),
     }

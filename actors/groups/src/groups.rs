@@ -331,6 +331,18 @@ impl Groups {
         self.call_when_running(group, GroupRequest::Delete(group.to_owned())).await.map(|_| ())
     }
 
+    /// Reserves a name for a share group, or releases it.
+    pub(crate) async fn set_reserved(&self, name: &str, is_reserved: bool) -> GroupResult<()> {
+        let request = if is_reserved {
+            self.ensure_coordinator(name).await?;
+            GroupRequest::ReserveName(name.to_owned())
+        } else {
+            self.check_log_exists(name)?;
+            GroupRequest::ReleaseName(name.to_owned())
+        };
+        self.call_when_running(name, request).await.map(drop)
+    }
+
     /// Deletes the offsets of partitions that no member reads. Returns a result for each, in order.
     pub async fn delete_offsets(
         &self,

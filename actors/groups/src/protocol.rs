@@ -361,4 +361,7 @@ pub enum GroupError {
     /// A classic group cannot be converted during a rebalance.
     #[error("the group changes to the consumer protocol after its rebalance; try again")]
     ConversionDelayed,
+    /// Consumer groups and share groups have one space of names.
+    #[error("a {0} group has this name; choose another name, or delete that group")]
+    OtherType(&'static str),
 }

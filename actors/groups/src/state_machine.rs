@@ -30,6 +30,7 @@ mod member;
 mod membership;
 mod offsets;
 mod rebalance;
+mod reserved_names;
 mod static_members;
 #[cfg(test)]
 mod tests;
@@ -118,7 +119,12 @@ impl GroupCoordinator {
     }
 
     fn handle_request(&mut self, caller: CallerId, request: GroupRequest) {
+        if let Some(response) = self.response_if_reserved(&request) {
+            return self.context.respond(caller, response);
+        }
         match request {
+            GroupRequest::ReserveName(name) => self.reserve_name(caller, &name),
+            GroupRequest::ReleaseName(name) => self.release_name(caller, &name),
             GroupRequest::Join(join) => self.join(caller, join),
             GroupRequest::Sync(sync) => self.sync(caller, sync),
             GroupRequest::Heartbeat(heartbeat) => {

@@ -34,22 +34,32 @@ pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
     let actor_warnings = OptionFuture::from(actor_warnings);
     let late_tables = OptionFuture::from(context.queries.as_ref().map(Queries::late_tables));
     let mirror_warnings = OptionFuture::from(context.mirrors.as_ref().map(|it| it.warnings()));
-    let (partitions, planner, backup, actor_warnings, late_tables, mirror_warnings, cut_off) =
-        match &context.shen {
-            // The replicas are missing only while the node stops.
-            Some(shen) => {
-                tokio::join!(
-                    async { shen.view().replicas(None).await.ok() },
-                    describe_planner(shen),
-                    backups::summary(shen),
-                    actor_warnings,
-                    late_tables,
-                    mirror_warnings,
-                    context.pharaoh.pyramids_cut_off()
-                )
-            }
-            None => Default::default(),
-        };
+    let share_warnings = OptionFuture::from(context.shares.as_ref().map(|it| it.warnings()));
+    let (
+        partitions,
+        planner,
+        backup,
+        actor_warnings,
+        late_tables,
+        mirror_warnings,
+        share_warnings,
+        cut_off,
+    ) = match &context.shen {
+        // The replicas are missing only while the node stops.
+        Some(shen) => {
+            tokio::join!(
+                async { shen.view().replicas(None).await.ok() },
+                describe_planner(shen),
+                backups::summary(shen),
+                actor_warnings,
+                late_tables,
+                mirror_warnings,
+                share_warnings,
+                context.pharaoh.pyramids_cut_off()
+            )
+        }
+        None => Default::default(),
+    };
     let warnings =
         |shen: &Shen| warnings::of(&shen.view().directory(), &shen.view().pyramids_down());
     let warnings = context
@@ -59,6 +69,7 @@ pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
         .chain(actor_warnings)
         .chain(late_tables)
         .chain(mirror_warnings)
+        .chain(share_warnings)
         .flatten()
         .chain(context.registry.as_ref().and_then(|it| it.warning()));
     let days_left = context

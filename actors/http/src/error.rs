@@ -86,6 +86,8 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         | ErrorCode::NodeNameTaken
         | ErrorCode::NodeCopied
         | ErrorCode::GroupNotEmpty
+        | ErrorCode::GroupExists
+        | ErrorCode::LockLost
         | ErrorCode::SequenceGap
         | ErrorCode::SequenceDuplicate
         | ErrorCode::ProducerFenced

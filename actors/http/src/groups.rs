@@ -1,9 +1,10 @@
-//! `/v1/groups`: list, describe and delete consumer groups, and reset their offsets.
+//! `/v1/groups`: list, describe and delete groups of all types, and reset their offsets.
 
 mod assignment;
 mod forwarding;
 mod log_rights;
 mod reset;
+pub mod shares;
 
 pub use forwarding::{forward, forward_to_coordinator, peer_handler, relayed};
 pub use log_rights::{check_log_of_reset, hide_logs};
@@ -17,17 +18,22 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::{Extension, Json};
 use pyralog_access::Caller;
-use pyralog_api::{GroupDetails, GroupList, GroupListEntry, GroupMember, GroupOffset};
+use pyralog_api::{
+    GroupDetails, GroupList, GroupListEntry, GroupMember, GroupOffset, ShareGroupDetails,
+};
 use pyralog_groups::{
     ClusterGroups, CommittedOffset, DescribedMember, FetchOffsets, GroupDescription, GroupError,
     GroupState, GroupSummary, Groups, PartitionOffset,
 };
 use pyralog_model::{ApiError, ErrorCode, ResourceType};
+use pyralog_shares::ShareSession;
 use pyralog_shen::{Shen, Watermarks};
 use std::collections::BTreeMap;
 
 pub struct GroupContext {
     groups: Groups,
+    /// The route has checked the rights, perhaps on another node.
+    shares: Option<ShareSession>,
     shen: Shen,
     /// True if another node has forwarded the request.
     is_for_peer: bool,
@@ -46,7 +52,8 @@ impl FromRequestParts<HttpContext> for WithGroups {
         match (context.groups.clone(), context.shen.clone()) {
             (Some(groups), Some(shen)) => {
                 let is_for_peer = context.is_for_peer;
-                Ok(WithGroups(GroupContext { groups, shen, is_for_peer }))
+                let shares = context.shares.as_ref().map(|it| it.for_caller(&Caller::node()));
+                Ok(WithGroups(GroupContext { groups, shares, shen, is_for_peer }))
             }
             _ => {
                 let message =
@@ -72,8 +79,13 @@ pub async fn list(
         true => context.groups.list_local(&GroupState::ALIVE).await,
         false => ClusterGroups::new(&context.groups, &context.shen).list().await,
     };
-    let groups = groups.map_err(|error| http_error("", error))?.into_iter().map(list_entry);
-    Ok(VisibleList::new(&caller, GroupList { groups: groups.collect() }))
+    let mut groups =
+        Vec::from_iter(groups.map_err(|error| http_error("", error))?.into_iter().map(list_entry));
+    if let Some(shares) = context.shares.filter(|_| !context.is_for_peer) {
+        groups.extend(shares.list(false).await?);
+        groups.sort_by(|one, other| one.name.cmp(&other.name));
+    }
+    Ok(VisibleList::new(&caller, GroupList { groups }))
 }
 
 /// `GET /v1/groups/{name}`.
@@ -81,7 +93,11 @@ pub async fn describe(
     WithGroups(context): WithGroups,
     PathName(name): PathName,
 ) -> Result<Json<GroupDetails>, HttpError> {
-    let group = find_group(&context, &name).await?;
+    let group = match find_group(&context, &name).await? {
+        FoundGroup::Consumer(group) => group,
+        FoundGroup::Share(group) => return Ok(Json(shares::details(group))),
+        FoundGroup::Missing => return Err(http_error(&name, GroupError::NotFound)),
+    };
     let fetch = FetchOffsets { group: name.clone(), partitions: None };
     let offsets = context.groups.fetch(fetch).await.map_err(|error| http_error(&name, error))?;
     Ok(Json(group_details(&context, group, offsets).await))
@@ -93,15 +109,37 @@ pub async fn delete(
     PathName(name): PathName,
 ) -> Result<Json<GroupListEntry>, HttpError> {
     let group = find_group(&context, &name).await?;
-    context.groups.delete(&name).await.map_err(|error| http_error(&name, error))?;
-    Ok(Json(list_entry(group.summary)))
+    match (context.groups.delete(&name).await, &context.shares) {
+        (Err(GroupError::OtherType(_) | GroupError::NotFound), Some(shares))
+            if matches!(group, FoundGroup::Share(_)) =>
+        {
+            shares.delete(&name, false).await?
+        }
+        // An interrupted deletion has left only the name.
+        (Err(GroupError::OtherType(_)), Some(shares)) => shares.delete(&name, false).await?,
+        (deleted, _) => deleted.map_err(|error| http_error(&name, error))?,
+    }
+    Ok(Json(match group {
+        FoundGroup::Consumer(group) => list_entry(group.summary),
+        _ => GroupListEntry::of_share_group(name, 0),
+    }))
 }
 
-async fn find_group(context: &GroupContext, name: &str) -> Result<GroupDescription, HttpError> {
+enum FoundGroup {
+    Consumer(GroupDescription),
+    Share(ShareGroupDetails),
+    Missing,
+}
+
+async fn find_group(context: &GroupContext, name: &str) -> Result<FoundGroup, HttpError> {
     let group = context.groups.describe(name).await.map_err(|error| http_error(name, error))?;
-    match group.summary.state {
-        GroupState::Dead => Err(http_error(name, GroupError::NotFound)),
-        _ => Ok(group),
+    match (group.summary.state, &context.shares) {
+        (GroupState::Dead, None) => Ok(FoundGroup::Missing),
+        (GroupState::Dead, Some(shares)) => match shares.describe(name, true).await {
+            Err(error) if error.code == ErrorCode::GroupNotFound => Ok(FoundGroup::Missing),
+            described => Ok(FoundGroup::Share(described?)),
+        },
+        _ => Ok(FoundGroup::Consumer(group)),
     }
 }
 
@@ -153,6 +191,7 @@ async fn group_details(
         leader: group.leader,
         members,
         offsets: partitions.into_iter().zip(watermarks).map(offset).collect(),
+        share: None,
     }
 }
 
@@ -185,6 +224,7 @@ fn http_error(group: &str, error: GroupError) -> HttpError {
     match error {
         GroupError::Loading => ApiError::unavailable("the group's coordinator").into(),
         GroupError::Unavailable(cause) => cause.into(),
+        GroupError::OtherType(_) => HttpError::new(ErrorCode::GroupExists, error.to_string()),
         GroupError::InvalidGroup => HttpError::new(ErrorCode::GroupNameInvalid, error.to_string()),
         GroupError::NotFound => {
             HttpError::new(ErrorCode::GroupNotFound, format!("there is no group '{group}'"))

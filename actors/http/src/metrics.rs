@@ -5,6 +5,7 @@ mod lag;
 mod mirrors;
 mod replicas;
 mod requests;
+mod shares;
 mod tier;
 
 pub use lag::total_lag;
@@ -47,6 +48,9 @@ pub async fn metrics(context: HttpContext) -> Response {
     lag::write_group_lags(&context, &mut page).await;
     write_transactions(&context, &mut page).await;
     context.mirrors.iter().for_each(|all| mirrors::write(all, &mut page));
+    if let Some(shares) = &context.shares {
+        shares::write(shares, &mut page).await;
+    }
     if let Some(tree) = context.tree.get() {
         write_actors(&tree.snapshot(SNAPSHOT_TIMEOUT).await, &mut page);
     }

@@ -12,7 +12,7 @@ mod page_source;
 mod produce;
 mod read_query;
 
-pub use consume::consume;
+pub use consume::{consume, consumed_record};
 pub use find::find;
 pub use page::page;
 pub use produce::produce;

@@ -3,6 +3,7 @@
 use crate::admission::admit;
 use crate::context::HttpContext;
 use crate::error::HttpError;
+use crate::groups::shares;
 use crate::permission::{Permission, check_permission};
 use crate::registry::{schemas, settings};
 use crate::{
@@ -18,6 +19,7 @@ use axum::routing::{MethodRouter, delete, get, patch, post, put};
 use axum::{Extension, Router};
 use pyralog_access::Caller;
 use pyralog_model::{Operation, ResourceType};
+use pyralog_shares::LockOutcome;
 
 type Route = (&'static str, MethodRouter<HttpContext>, Permission);
 
@@ -117,6 +119,14 @@ fn routes(context: &HttpContext) -> Vec<Route> {
         ("/v1/groups/{name}", describe_group, OnName(Describe, Group)),
         ("/v1/groups/{name}", forwarded(delete(groups::delete)), OnName(Delete, Group)),
         ("/v1/groups/{name}/offsets", reset_offsets, OnName(Read, Group)),
+        ("/v1/groups/{name}", put(shares::create), OnName(Read, Group)),
+        ("/v1/groups/{name}", patch(shares::alter), OnName(AlterConfigs, Group)),
+        ("/v1/groups/{name}/take", post(shares::take), OnName(Read, Group)),
+        ("/v1/groups/{name}/accept", shares::acknowledge(LockOutcome::Accept), OnName(Read, Group)),
+        ("/v1/groups/{name}/release", shares::acknowledge(LockOutcome::Release(None)), OnName(Read, Group)),
+        ("/v1/groups/{name}/reject", shares::acknowledge(LockOutcome::Reject), OnName(Read, Group)),
+        ("/v1/groups/{name}/renew", shares::acknowledge(LockOutcome::Renew), OnName(Read, Group)),
+        ("/v1/groups/{name}/retry", post(shares::retry), OnName(Read, Group)),
         ("/v1/actors", get(actors::tree), OnCluster(Describe)),
         ("/v1/actors/{*name}", get(actors::messages::list), List),
         ("/v1/actors/{*name}", post(actors::messages::send), OnName(Write, Actor)),

@@ -23,6 +23,7 @@ use pyralog_pharaoh::Pharaoh;
 use pyralog_programs::Programs;
 use pyralog_query::Queries;
 use pyralog_registry::Registry;
+use pyralog_shares::Shares;
 use pyralog_shen::Shen;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::net::TcpListener;
@@ -74,6 +75,8 @@ pub struct HttpArguments {
     pub mirrors: Option<Arc<Mirrors>>,
     /// The schema registry. `None` on an Obelisk.
     pub registry: Option<Arc<Registry>>,
+    /// The share groups. `None` on an Obelisk.
+    pub shares: Option<Shares>,
     /// The supervision tree. It is set after the start, because it contains this actor.
     pub tree: Arc<OnceLock<SupervisionTree>>,
     /// Constant properties of the node.

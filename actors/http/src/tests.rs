@@ -65,6 +65,7 @@ impl TestServer {
             backups: None,
             mirrors: None,
             registry: None,
+            shares: None,
             registry_listener: None,
             listener: Arc::new(TcpListener::bind("127.0.0.1:0").unwrap()),
             pharaoh,

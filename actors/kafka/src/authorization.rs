@@ -16,6 +16,7 @@ use pyralog_groups::{
     TransactionSummary, Transactions,
 };
 use pyralog_model::{ApiError, CLUSTER_NAME, ErrorCode, Operation, PartitionId, ResourceType};
+use pyralog_shares::{ShareSession, Shares};
 use pyralog_shen::{Administration, ClusterView, LogMetadata, Records, Shen};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -42,12 +43,13 @@ pub(crate) enum ApiPermission {
 pub(crate) struct GuardedParts {
     shen: Shen,
     groups: Groups,
+    shares: Shares,
     transactions: Transactions,
 }
 
 impl GuardedParts {
-    pub(crate) fn new(shen: Shen, groups: Groups) -> GuardedParts {
-        GuardedParts { transactions: Transactions::new(&groups, &shen), shen, groups }
+    pub(crate) fn new(shen: Shen, groups: Groups, shares: Shares) -> GuardedParts {
+        GuardedParts { transactions: Transactions::new(&groups, &shen), shen, groups, shares }
     }
 }
 
@@ -197,6 +199,11 @@ impl KafkaRequest {
             .check(operation, ResourceType::Group, group)
             .map_err(GroupError::Unavailable)?;
         Ok(&context.guarded.groups)
+    }
+
+    /// It checks the rights of each call itself.
+    pub(crate) fn shares(&self, context: &KafkaContext) -> ShareSession {
+        context.guarded.shares.for_caller(&self.caller)
     }
 
     /// The partitions for which a transaction has offsets of a group.

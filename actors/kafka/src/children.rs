@@ -1,5 +1,6 @@
 //! The children that the Kafka listener adds to the supervision tree.
 
+use crate::authorization::GuardedParts;
 use crate::connection_threads::ConnectionThreads;
 use crate::context::KafkaContext;
 use crate::listener::{CONNECTIONS_SUPERVISOR, listener_child};
@@ -11,6 +12,7 @@ use pyralog_behaviour::{ChildSpec, SupervisorSpec};
 use pyralog_groups::Groups;
 use pyralog_listener::ConnectionLimits;
 use pyralog_model::{ApiError, ProducerId};
+use pyralog_shares::Shares;
 use pyralog_shen::Shen;
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -32,6 +34,8 @@ pub struct KafkaArguments {
     pub access: Access,
     /// The consumer groups.
     pub groups: Groups,
+    /// The share groups.
+    pub shares: Shares,
     /// The source of producer ids.
     pub producer_ids: Arc<dyn ProducerIdSource>,
     /// The settings of the listener.
@@ -43,7 +47,7 @@ pub struct KafkaArguments {
 /// The children in start order: `kafka-connections`, the dynamic supervisor of connections,
 /// and `kafka`, the listener.
 pub fn kafka_children(arguments: KafkaArguments) -> Vec<ChildSpec> {
-    let KafkaArguments { listeners, shen, access, groups, producer_ids, settings, metrics } =
+    let KafkaArguments { listeners, shen, access, groups, shares, producer_ids, settings, metrics } =
         arguments;
     let connection_limits = Arc::new(ConnectionLimits::new(
         settings.connections_max,
@@ -51,8 +55,13 @@ pub fn kafka_children(arguments: KafkaArguments) -> Vec<ChildSpec> {
     ));
     let threads = Arc::new(ConnectionThreads::new(settings.threads_max));
     // Restarts of the listener share the context, because connections outlive them.
-    let context =
-        Arc::new(KafkaContext::new(shen, access, groups, producer_ids, settings, metrics));
+    let context = Arc::new(KafkaContext::new(
+        GuardedParts::new(shen, groups, shares),
+        access,
+        producer_ids,
+        settings,
+        metrics,
+    ));
     vec![
         ChildSpec::supervisor(CONNECTIONS_SUPERVISOR, |_| SupervisorSpec::dynamic()),
         listener_child(listeners, context, connection_limits, threads),

@@ -9,8 +9,7 @@ use crate::kafka_errors::UNKNOWN_TOPIC_OR_PARTITION;
 use crate::metrics::KafkaMetrics;
 use crate::settings::{KafkaSettings, NamedListener};
 use pyralog_access::Access;
-use pyralog_groups::Groups;
-use pyralog_shen::{BrokerAddress, Shen};
+use pyralog_shen::BrokerAddress;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -58,16 +57,15 @@ pub(crate) struct ConnectionAddresses {
 
 impl KafkaContext {
     pub(crate) fn new(
-        shen: Shen,
+        guarded: GuardedParts,
         access: Access,
-        groups: Groups,
         producer_ids: Arc<dyn ProducerIdSource>,
         settings: KafkaSettings,
         metrics: KafkaMetrics,
     ) -> KafkaContext {
         let (bytes, decompressions) = (settings.global_bytes_max, settings.decompressions_max);
         KafkaContext {
-            guarded: GuardedParts::new(shen, groups),
+            guarded,
             access,
             producer_ids,
             settings,

@@ -93,7 +93,11 @@ pub(crate) const UNSUPPORTED_ASSIGNOR: i16 = 112;
 pub(crate) const STALE_MEMBER_EPOCH: i16 = 113;
 pub(crate) const MISMATCHED_ENDPOINT_TYPE: i16 = 114;
 pub(crate) const UNSUPPORTED_ENDPOINT_TYPE: i16 = 115;
+pub(crate) const INVALID_RECORD_STATE: i16 = 121;
+pub(crate) const SHARE_SESSION_NOT_FOUND: i16 = 122;
+pub(crate) const INVALID_SHARE_SESSION_EPOCH: i16 = 123;
 pub(crate) const INVALID_REGULAR_EXPRESSION: i16 = 128;
+pub(crate) const SHARE_SESSION_LIMIT_REACHED: i16 = 133;
 
 /// Kafka's code for an error of Pyralog.
 pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
@@ -138,7 +142,8 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         ErrorCode::Unavailable | ErrorCode::Elsewhere => NOT_LEADER_OR_FOLLOWER,
         ErrorCode::NotEnoughReplicas => NOT_ENOUGH_REPLICAS,
         ErrorCode::Fenced => FENCED_LEADER_EPOCH,
-        ErrorCode::GroupNotFound => GROUP_ID_NOT_FOUND,
+        ErrorCode::GroupNotFound | ErrorCode::GroupExists => GROUP_ID_NOT_FOUND,
+        ErrorCode::LockLost => INVALID_RECORD_STATE,
         ErrorCode::GroupNotEmpty => NON_EMPTY_GROUP,
         ErrorCode::GroupNameInvalid => INVALID_GROUP_ID,
         ErrorCode::Forbidden => TOPIC_AUTHORIZATION_FAILED,
@@ -258,7 +263,9 @@ pub(crate) fn group_error(error: &GroupError) -> i16 {
         GroupError::FencedInstance => FENCED_INSTANCE_ID,
         GroupError::Full => GROUP_MAX_SIZE_REACHED,
         GroupError::NotEmpty => NON_EMPTY_GROUP,
-        GroupError::NotFound | GroupError::NotConvertible(_) => GROUP_ID_NOT_FOUND,
+        GroupError::NotFound | GroupError::NotConvertible(_) | GroupError::OtherType(_) => {
+            GROUP_ID_NOT_FOUND
+        }
         GroupError::MetadataTooLarge => OFFSET_METADATA_TOO_LARGE,
         GroupError::UnknownPartition => UNKNOWN_TOPIC_OR_PARTITION,
         GroupError::Subscribed => GROUP_SUBSCRIBED_TO_TOPIC,

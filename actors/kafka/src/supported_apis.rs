@@ -620,7 +620,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         first_flexible_version: 0,
         schema: admin::LIST_CONFIG_RESOURCES,
         handler: ApiHandler::Other(|context, _, request| {
-            ready(list_config_resources::handle(context, request)).boxed()
+            list_config_resources::handle(context, request).boxed()
         }),
         decode: DECODED_BY_HANDLER,
     },
@@ -633,6 +633,86 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         schema: admin::DESCRIBE_TOPIC_PARTITIONS,
         handler: ApiHandler::Other(|context, addresses, request| {
             ready(describe_topic_partitions::handle(context, addresses, request)).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::ShareGroupHeartbeat,
+        permission: Group(Read),
+        min_version: 1,
+        max_version: 1,
+        first_flexible_version: 0,
+        schema: schemas::shares::HEARTBEAT,
+        handler: ApiHandler::Other(|context, addresses, request| {
+            shares::heartbeat::handle(context, addresses, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::ShareGroupDescribe,
+        permission: Group(Describe),
+        min_version: 1,
+        max_version: 1,
+        first_flexible_version: 0,
+        schema: groups::CONSUMER_GROUP_DESCRIBE,
+        handler: ApiHandler::Other(|context, _, request| {
+            shares::admin::describe(context, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::ShareFetch,
+        permission: Group(Read),
+        min_version: 1,
+        max_version: 2,
+        first_flexible_version: 0,
+        schema: schemas::shares::FETCH,
+        handler: ApiHandler::Share,
+        decode: |request| Ok(shares::request::ShareRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::ShareAcknowledge,
+        permission: Group(Read),
+        min_version: 1,
+        max_version: 2,
+        first_flexible_version: 0,
+        schema: schemas::shares::ACKNOWLEDGE,
+        handler: ApiHandler::Share,
+        decode: |request| Ok(shares::request::ShareRequest::read(request).map(drop)?),
+    },
+    SupportedApi {
+        key: ApiKey::DescribeShareGroupOffsets,
+        permission: Group(Describe),
+        min_version: 0,
+        max_version: 1,
+        first_flexible_version: 0,
+        schema: schemas::shares::DESCRIBE_OFFSETS,
+        handler: ApiHandler::Other(|context, _, request| {
+            shares::offsets::describe(context, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::AlterShareGroupOffsets,
+        permission: Group(Read),
+        min_version: 0,
+        max_version: 0,
+        first_flexible_version: 0,
+        schema: schemas::shares::ALTER_OFFSETS,
+        handler: ApiHandler::Other(|context, _, request| {
+            shares::offsets::alter(context, request).boxed()
+        }),
+        decode: DECODED_BY_HANDLER,
+    },
+    SupportedApi {
+        key: ApiKey::DeleteShareGroupOffsets,
+        permission: Group(Delete),
+        min_version: 0,
+        max_version: 0,
+        first_flexible_version: 0,
+        schema: schemas::shares::DELETE_OFFSETS,
+        handler: ApiHandler::Other(|context, _, request| {
+            shares::offsets::delete(context, request).boxed()
         }),
         decode: DECODED_BY_HANDLER,
     },

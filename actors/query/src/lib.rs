@@ -78,4 +78,4 @@ pub use pyralog_columns::QueryWarnings;
 pub use result_encoder::{ResultEncoder, ResultFormat, json_texts};
 pub use result_stream::ResultStream;
 pub use settings::{QuerySettings, RunOptions};
-pub use system::{ConfigRow, MirrorRows, SystemSchema, SystemSources};
+pub use system::{ConfigRow, MirrorRows, ShareRows, ShareTable, SystemSchema, SystemSources};

@@ -14,6 +14,7 @@
 //! | `sys.groups` | a consumer group |
 //! | `sys.group_members` | a member of a consumer group |
 //! | `sys.group_offsets` | an offset that a group has committed |
+//! | `sys.share_partitions` | the queue of a share group in a partition |
 //! | `sys.transactions` | a transactional id |
 //! | `sys.actors` | a supervisor or a worker of this node |
 //! | `sys.programs` | a Batuta program |
@@ -47,6 +48,7 @@ mod partitions;
 mod programs;
 mod replicas;
 mod schemas;
+mod share_partitions;
 mod transactions;
 
 #[cfg(test)]
@@ -54,6 +56,7 @@ mod tests;
 
 pub use config::ConfigRow;
 pub use mirrors::MirrorRows;
+pub use share_partitions::{ShareRows, ShareTable};
 
 use crate::{ColumnFiles, ProgramFunctions};
 use async_trait::async_trait;
@@ -88,6 +91,8 @@ pub struct SystemSources {
     pub column_files: Option<Arc<ColumnFiles>>,
     /// The mirrored partitions of all nodes.
     pub mirrors: Option<MirrorRows>,
+    /// The share groups of all nodes.
+    pub shares: Option<ShareRows>,
     /// The node's configuration.
     pub config: Arc<[ConfigRow]>,
 }
@@ -105,7 +110,7 @@ pub struct SystemSchema {
 }
 
 /// All tables, in the order in which they are listed.
-static TABLES: [&SystemTableDefinition; 22] = [
+static TABLES: [&SystemTableDefinition; 23] = [
     &nodes::NODES,
     &disks::DISKS,
     &logs::LOGS,
@@ -118,6 +123,7 @@ static TABLES: [&SystemTableDefinition; 22] = [
     &groups::GROUPS,
     &groups::GROUP_MEMBERS,
     &group_offsets::GROUP_OFFSETS,
+    &share_partitions::SHARE_PARTITIONS,
     &transactions::TRANSACTIONS,
     &actors::ACTORS,
     &programs::PROGRAMS,

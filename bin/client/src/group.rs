@@ -1,6 +1,7 @@
-//! `pyralog group`: lists, describes, resets and deletes consumer groups.
+//! `pyralog group`: lists, describes, resets and deletes consumer groups and share groups.
 
 mod reset;
+mod share;
 
 use crate::client::{Resource, block_on};
 use crate::flags::ApiFlags;
@@ -12,12 +13,12 @@ use reset::ResetArguments;
 
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
-    /// List all consumer groups
+    /// List all consumer groups and share groups
     List {
         #[command(flatten)]
         api: ApiFlags,
     },
-    /// Show members, assigned partitions, committed offsets and lag of a group
+    /// Show members, assigned partitions, committed offsets and lag of a group, or the queues of a share group
     Describe {
         /// Name of the group
         name: String,
@@ -27,6 +28,17 @@ pub enum GroupCommand {
     /// Reset the committed offsets of a group without members, or create a group with these
     /// offsets
     Reset(ResetArguments),
+    /// Create a share group, whose workers take single records
+    Create(share::CreateArguments),
+    /// Change the settings of a share group
+    Alter(share::AlterArguments),
+    /// Offer the dead records of a share group again, to this group only
+    Retry {
+        /// Name of the share group
+        name: String,
+        #[command(flatten)]
+        api: ApiFlags,
+    },
     /// Delete a group without members and its committed offsets
     Delete {
         /// Name of the group
@@ -52,6 +64,9 @@ pub fn run(command: GroupCommand) -> Result<(), Failure> {
             let group = api.client()?.get_one(Resource::Group, &name)?;
             api.print(&group, || describe(&group))
         }
+        GroupCommand::Create(arguments) => share::create(arguments),
+        GroupCommand::Alter(arguments) => share::alter(arguments),
+        GroupCommand::Retry { name, api } => share::retry(&name, &api),
         GroupCommand::Reset(arguments) => reset::reset(arguments),
         GroupCommand::Delete { name, api } => {
             let group: GroupListEntry = api.client()?.delete_one(Resource::Group, &name)?;
@@ -82,11 +97,20 @@ fn describe(group: &GroupDetails) -> String {
         let header = ["log", "partition", "committed", "end", "lag", "member"];
         text = text + "\n\n" + &table(&header, &[1, 2, 3, 4], group.offsets.iter().map(offset_row));
     }
-    text
+    group.share.iter().flat_map(share::describe).fold(text, |text, part| text + "\n\n" + &part)
 }
 
 fn summary_line(group: &GroupDetails) -> String {
     let summary = &group.summary;
+    if let Some(share) = &group.share {
+        let waiting: Option<u64> = share.partitions.iter().map(|it| it.waiting).sum();
+        return format!(
+            "{}: share group, {}, waiting {}",
+            summary.name,
+            summary.state,
+            or_dash(waiting)
+        );
+    }
     let counter =
         if summary.group_type == "consumer" { "consumer protocol, epoch" } else { "generation" };
     let mut line = format!("{}: {}, {counter} {}", summary.name, summary.state, group.generation);

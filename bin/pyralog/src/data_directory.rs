@@ -111,6 +111,7 @@ fn names_by_log(partitions: &[String]) -> String {
             if count == 1 { of_log[0].clone() } else { format!("{count} partitions of {log}") };
         match log.as_str() {
             "__groups" => name + " (offsets of consumer groups, and transactions)",
+            "__share_group_state" => name + " (share groups)",
             "__actors" => name + " (durable actors)",
             "__programs" => name + " (deployed programs)",
             _ => name,

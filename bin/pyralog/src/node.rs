@@ -465,6 +465,7 @@ fn pyramid_arguments(
         actor_idle_timeout: pyramid.actor_idle_timeout,
         mirror_sources_dir: pyramid.mirror_sources_dir.clone(),
         mirror_memory_bytes: pyramid.mirror_memory_bytes,
+        share_memory_bytes: pyramid.share_memory_bytes,
         outbound: Arc::new(pyralog_durable::HttpClient::new(
             pyramid.outbound_hosts.clone(),
             pyramid.outbound_secrets_file.clone(),

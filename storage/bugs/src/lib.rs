@@ -176,6 +176,18 @@ pub enum ClusterBug {
     /// The registry skips no ids after a loss of records.
     /// Test: `scenarios::schemas::restored`
     RegistryReusesIds,
+    /// A queue confirms an acknowledgement before its state is committed.
+    /// Test: `scenarios::queues::lost_shard`
+    ShareAnswersBeforeCommit,
+    /// A shard stores the state of a queue that an earlier leader sends.
+    /// Test: `shard::tests::only_the_last_loader_can_write_and_it_can_leave_no_write_out`
+    OldShareLeaderWrites,
+    /// A dying record is done before its dead letter is durable.
+    /// Test: `queue::tests::random_histories_keep_the_invariant`
+    DoneBeforeDeadLetter,
+    /// A queue keeps its state of offsets that the log has lost, and skips the new records there.
+    /// Test: `scenarios::queues::rolled_back`
+    ShareStateOutlivesRestore,
 }
 
 impl ClusterBug {

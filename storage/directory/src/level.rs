@@ -12,7 +12,7 @@
 //! | 4 | the bucket, tiered logs and restores |
 //! | 5 | known manifests; restores that change their node; messages, timers and requests of durable actors; users, rules and quotas |
 //! | 6 | transactions; groups of the consumer protocol; `pyralog.iceberg` |
-//! | 7 | the origins of restored logs; floors of counters after a restore from archives; pages of manifests; missed recoveries; lost commits; revocations; reassigned partitions; split shards; mirrors; the schema registry |
+//! | 7 | the origins of restored logs; floors of counters after a restore from archives; pages of manifests; missed recoveries; lost commits; revocations; reassigned partitions; split shards; mirrors; the schema registry; share groups |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
@@ -85,6 +85,8 @@ impl FeatureLevel {
     pub const MIRRORS: FeatureLevel = FeatureLevel(7);
     /// The level that adds the settings of the schema registry, and rules for subjects.
     pub const SCHEMAS: FeatureLevel = FeatureLevel(7);
+    /// The level that adds share groups.
+    pub const SHARE_GROUPS: FeatureLevel = FeatureLevel(7);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 

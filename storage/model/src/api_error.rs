@@ -136,6 +136,8 @@ error_codes! {
     SchemaRequired, "schema-required", GiveUp, "The log has `pyralog.schema.required`, and a value names no schema of its subject.";
     SchemasDiffer, "schemas-differ", GiveUp, "The ids in the records of another cluster mean other schemas in this one.";
     LogOfRegistry, "log-of-registry", GiveUp, "Only the schema registry may change the log `_schemas`.";
+    GroupExists, "group-exists", GiveUp, "A group of another type, or with other settings, has this name.";
+    LockLost, "lock-lost", GiveUp, "The worker has no lock on the record any more. Another worker may get the record.";
 }
 
 impl fmt::Display for ErrorCode {

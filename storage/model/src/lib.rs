@@ -48,8 +48,8 @@ pub use numbers::{LeaderEpoch, Lsn, Offset};
 pub use partitioner::partition_of;
 pub use records::{
     BATCH_RECORDS_BYTES_MAX, BatchBuilder, BatchValues, COMPACTED_BATCH_BYTES_MAX,
-    COMPACTED_BATCH_RECORDS_MAX, RawRecord, RawRecordIter, Record, RecordHeader, RecordIter,
-    RecordsError, RecordsSummary, as_mirrored, batch_from_offset, batch_max_timestamp,
+    COMPACTED_BATCH_RECORDS_MAX, IndexedBatch, RawRecord, RawRecordIter, Record, RecordHeader,
+    RecordIter, RecordsError, RecordsSummary, as_mirrored, batch_from_offset, batch_max_timestamp,
     decode_raw_records, decode_records, find_record, may_have_keys, rewrite_batch,
     validate_records, with_append_time,
 };

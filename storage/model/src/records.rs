@@ -21,6 +21,7 @@ use bytes::{Buf, Bytes};
 use thiserror::Error;
 
 mod builder;
+mod indexed;
 mod mirrored;
 mod raw;
 mod rewrite;
@@ -29,6 +30,7 @@ mod validation;
 mod values;
 
 pub use builder::BatchBuilder;
+pub use indexed::IndexedBatch;
 pub use mirrored::{as_mirrored, batch_from_offset};
 pub use raw::{
     COMPACTED_BATCH_BYTES_MAX, COMPACTED_BATCH_RECORDS_MAX, RawRecord, RawRecordIter,

@@ -51,6 +51,7 @@ mod obelisk;
 mod partition_actors;
 mod program_sql;
 mod pyramid;
+mod share_rows;
 mod users;
 
 pub use node::{

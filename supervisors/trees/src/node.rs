@@ -26,6 +26,7 @@ use pyralog_pharaoh::{
 };
 use pyralog_query::Queries;
 use pyralog_registry::Registry;
+use pyralog_shares::Shares;
 use pyralog_shen::Shen;
 use ractor::SpawnErr;
 use std::net::TcpListener;
@@ -114,6 +115,8 @@ pub struct NodeTree {
     pub mirrors: Option<Arc<Mirrors>>,
     /// The schema registry, on a Pyramid.
     pub registry: Option<Arc<Registry>>,
+    /// The share groups, on a Pyramid.
+    pub shares: Option<Shares>,
     /// The actors of an embedding program, on a Pyramid.
     pub users: UserActors,
     /// Whether the data directory can be written.
@@ -206,6 +209,7 @@ pub async fn start_node_with(
     let backups = handles.as_ref().and_then(|handles| handles.backups.clone());
     let mirrors = handles.as_ref().map(|handles| Arc::clone(&handles.mirrors));
     let registry = handles.as_ref().map(|handles| Arc::clone(&handles.schema_registry));
+    let shares = handles.as_ref().map(|handles| handles.shares.clone());
     let kafka = handles.as_ref().map(|handles| handles.kafka.clone());
     let queries = handles.map(|handles| handles.queries);
     let additional_metrics = node_metrics(
@@ -229,6 +233,7 @@ pub async fn start_node_with(
         backups: backups.clone(),
         mirrors: mirrors.clone(),
         registry: registry.clone(),
+        shares: shares.clone(),
         registry_listener: arguments.registry_listener,
         pharaoh: pharaoh.clone(),
         tree: Arc::clone(&tree_cell),
@@ -250,6 +255,7 @@ pub async fn start_node_with(
         backups,
         mirrors,
         registry,
+        shares,
         reports,
         pharaoh,
         shen,

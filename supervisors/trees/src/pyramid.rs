@@ -3,6 +3,7 @@
 
 use crate::id_sources::{LaneIdSource, ObeliskIdSource};
 use crate::program_sql::{ProgramsInSql, QueriesOfPrograms};
+use crate::share_rows::share_rows;
 use pyralog_access::Access;
 use pyralog_backup::{BackupArguments, Backups, TierOptions};
 use pyralog_behaviour::{
@@ -35,6 +36,7 @@ use pyralog_query::{
     Queries, QueryEngineArguments, QuerySettings, SystemSchema, SystemSources, queries_child,
 };
 use pyralog_registry::Registry;
+use pyralog_shares::{ShareArguments, Shares};
 use pyralog_shen::{NodeIdentity, Peers, Shen, ShenSettings};
 use ractor::{Actor, ActorRef, SpawnErr, call_t};
 use std::collections::BTreeMap;
@@ -94,6 +96,8 @@ pub struct PyramidArguments {
     pub mirror_sources_dir: Option<PathBuf>,
     /// The memory for the records that mirrors have fetched.
     pub mirror_memory_bytes: u64,
+    /// The memory for the locked and delayed records of share groups.
+    pub share_memory_bytes: u64,
 }
 
 /// What the actors of a node share.
@@ -125,6 +129,7 @@ pub(crate) struct PyramidHandles {
     pub(crate) backups: Option<Arc<Backups>>,
     pub(crate) mirrors: Arc<Mirrors>,
     pub(crate) schema_registry: Arc<Registry>,
+    pub(crate) shares: Shares,
     pub(crate) gauges: Arc<StoreGauges>,
     pub(crate) kafka: KafkaMetrics,
 }
@@ -192,6 +197,14 @@ pub(crate) fn pyramid_child(
         entropy: Arc::clone(&node.entropy),
     });
     let programs_in_sql: Arc<dyn ProgramFunctions> = Arc::new(ProgramsInSql(programs.clone()));
+    let shares = Shares::new(ShareArguments {
+        shen: shen.clone(),
+        groups: groups.clone(),
+        access: node.access.clone(),
+        clock: Arc::clone(&node.clock),
+        entropy: Arc::clone(&node.entropy),
+        memory_bytes: arguments.share_memory_bytes as usize,
+    });
     // Other replicas send as much as clients do, or more.
     let replica_threads = arguments.kafka_settings.threads_max;
     let kafka = KafkaMetrics::default();
@@ -200,6 +213,7 @@ pub(crate) fn pyramid_child(
         access: node.access.clone(),
         shen: shen.clone(),
         groups: groups.clone(),
+        shares: shares.clone(),
         settings: arguments.kafka_settings,
         metrics: kafka.clone(),
         producer_ids: Arc::new(ObeliskIdSource(pharaoh.clone())),
@@ -236,6 +250,7 @@ pub(crate) fn pyramid_child(
         durable: Some(durable.clone()),
         column_files: Some(Arc::clone(&column_files)),
         mirrors: Some(mirror_rows(Arc::clone(&mirrors))),
+        shares: Some(share_rows(shares.clone())),
         config: arguments.config,
     });
     let queries_arguments = QueryEngineArguments {
@@ -281,6 +296,7 @@ pub(crate) fn pyramid_child(
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),
     ];
     // They come last, so that their failures close no connection.
+    children.push(shares.child());
     children.push(column_files.child());
     children.extend(backups.as_ref().map(Backups::child));
     children.push(schema_registry.child());
@@ -301,6 +317,7 @@ pub(crate) fn pyramid_child(
             backups,
             mirrors,
             schema_registry,
+            shares,
             gauges,
             kafka,
         },

@@ -33,6 +33,18 @@ impl NodeRequest for DescribeGroup {
     type Response = Result<DescribedGroup, ApiError>;
 }
 
+/// Reserves the name of a share group, or releases it.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ReserveName {
+    pub(super) name: String,
+    pub(super) is_reserved: bool,
+}
+
+impl NodeRequest for ReserveName {
+    const SERVICE: CallServiceId = CallServiceId::ReserveGroupName;
+    type Response = Result<(), ApiError>;
+}
+
 #[derive(Serialize, Deserialize)]
 pub(super) struct ListedGroups {
     pub(super) groups: Vec<ListedGroup>,

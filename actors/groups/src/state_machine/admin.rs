@@ -13,7 +13,10 @@ use std::collections::BTreeSet;
 
 impl GroupCoordinator {
     pub(super) fn list(&mut self, caller: CallerId, states: &[GroupState]) {
-        let groups = self.groups.values().filter(|group| states.contains(&group.shown_state()));
+        let groups = self
+            .groups
+            .values()
+            .filter(|group| states.contains(&group.shown_state()) && !group.is_reserved());
         // Count first: there may be very many groups, and a growing vector would copy them.
         let mut list = Vec::with_capacity(groups.clone().count());
         list.extend(groups.map(Group::summary));

@@ -70,6 +70,10 @@ pub enum GroupRequest {
     },
     /// The response is `Transaction`.
     Transaction(TransactionRequest),
+    /// Reserves a name for a share group. The response comes when that is durable.
+    ReserveName(String),
+    /// The response is `Done`, or `NotFound` if the name was not reserved.
+    ReleaseName(String),
 }
 
 impl GroupRequest {
@@ -86,6 +90,8 @@ impl GroupRequest {
                 | GroupRequest::CommitInTransaction { .. }
                 | GroupRequest::Transaction(TransactionRequest::Producer(_))
                 | GroupRequest::Delete(_)
+                | GroupRequest::ReserveName(_)
+                | GroupRequest::ReleaseName(_)
                 | GroupRequest::DeleteOffsets(..)
         )
     }

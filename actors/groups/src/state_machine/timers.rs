@@ -147,7 +147,7 @@ impl GroupCoordinator {
     fn delete_expired_offsets(&mut self) {
         let interval = self.context.settings.retention_check_interval;
         self.context.set_timer(Timer::Retention, interval);
-        let idle = self.groups.values().filter(|group| group.is_idle());
+        let idle = self.groups.values().filter(|group| group.is_idle() && !group.is_reserved());
         let idle: Vec<(String, i64)> = idle.map(|g| (g.name.clone(), g.since.0)).collect();
         for (name, since_ms) in idle {
             self.expire_group(&name, since_ms);

@@ -29,6 +29,10 @@ pub async fn hide_logs(
     for member in &mut group.members {
         member.assigned.retain(|assigned| context.caller.may_see(ResourceType::Log, &assigned.log));
     }
+    group
+        .share
+        .iter_mut()
+        .for_each(|it| it.retain_logs(|log| context.caller.may_see(ResourceType::Log, log)));
     Ok(Json(group).into_response())
 }
 

@@ -1,6 +1,6 @@
 //! `POST /v1/groups/{name}/offsets`: sets the committed offsets of a group without members.
 
-use super::{GroupContext, WithGroups, http_error};
+use super::{FoundGroup, GroupContext, WithGroups, find_group, http_error};
 use crate::error::HttpError;
 use crate::logs::{check_partition, find_log};
 use crate::records::offset_at_time;
@@ -15,7 +15,9 @@ use pyralog_groups::{
     TopicPartition,
 };
 use pyralog_model::{ApiError, ErrorCode, PartitionId};
+use pyralog_shares::ShareStart;
 use pyralog_shen::{LogMetadata, PartitionView};
+use std::collections::BTreeMap;
 
 /// Resets the offsets, or returns what a reset would do.
 pub async fn reset_offsets(
@@ -23,15 +25,26 @@ pub async fn reset_offsets(
     PathName(group): PathName,
     JsonBody(request): JsonBody<ResetOffsetsRequest>,
 ) -> Result<Json<ResetOffsetsResponse>, HttpError> {
-    let description = context.groups.describe(&group).await;
-    let description = description.map_err(|error| http_error(&group, error))?;
-    // A missing group is created, so that its first consumer starts at the given offsets.
-    if !matches!(description.summary.state, GroupState::Empty | GroupState::Dead) {
+    let found = find_group(&context, &group).await?;
+    let has_members = match &found {
+        FoundGroup::Consumer(it) => it.summary.state != GroupState::Empty,
+        FoundGroup::Share(it) => !it.members.is_empty(),
+        // A missing group is created, so that its first consumer starts at the given offsets.
+        FoundGroup::Missing => false,
+    };
+    if has_members {
         return Err(http_error(&group, GroupError::NotEmpty));
     }
     let log = find_log(&context.shen, &request.log)?;
     let numbers = requested_partitions(&log, request.partitions)?;
-    let committed = committed_offsets(&context, &group, &log, &numbers).await?;
+    let committed = match &found {
+        FoundGroup::Share(it) => {
+            let starts = it.partitions.iter().filter(|it| it.log == request.log);
+            let starts = BTreeMap::from_iter(starts.map(|it| (it.partition, it.start as i64)));
+            numbers.iter().map(|number| starts.get(number).copied()).collect()
+        }
+        _ => committed_offsets(&context, &group, &log, &numbers).await?,
+    };
     let ids: Vec<_> = numbers.iter().map(|n| PartitionId::new(log.number.0, *n)).collect();
     let views = context.shen.records().partitions(&ids).await;
     let mut partitions = Vec::with_capacity(numbers.len());
@@ -39,8 +52,15 @@ pub async fn reset_offsets(
         let after = target_offset(&context, &log, (partition, view?), before, request.to).await?;
         partitions.push(ResetPartition { partition, before, after });
     }
-    if !request.dry_run {
-        commit(&context, &group, &log, &partitions).await?;
+    match (found, &context.shares) {
+        _ if request.dry_run => {}
+        (FoundGroup::Share(_), Some(shares)) => {
+            let starts = partitions
+                .iter()
+                .map(|it| ShareStart { partition: it.partition, offset: it.after });
+            shares.reset(&group, &request.log, &Vec::from_iter(starts)).await?;
+        }
+        _ => commit(&context, &group, &log, &partitions).await?,
     }
     let (log, dry_run) = (request.log, request.dry_run);
     Ok(Json(ResetOffsetsResponse { group, log, dry_run, partitions }))

@@ -152,7 +152,7 @@ impl ConsumeStream {
     }
 }
 
-pub(super) fn consumed_record(
+pub fn consumed_record(
     partition: u32,
     offset: Offset,
     scarab_id: Option<Decimal>,

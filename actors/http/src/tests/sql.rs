@@ -25,6 +25,7 @@ async fn server() -> TestServer {
         durable: None,
         column_files: None,
         mirrors: None,
+        shares: None,
         shen: shen.clone(),
         pharaoh: pharaoh.clone(),
         groups,

@@ -21,7 +21,7 @@ use crate::client_library::ClientLibrary;
 use crate::client_warnings::ClientLimit;
 use crate::context::{ConnectionAddresses, KafkaContext};
 use crate::frame::{FrameError, FrameReader};
-use crate::handlers::{api_versions, fetch, produce};
+use crate::handlers::{api_versions, fetch, produce, shares};
 use crate::request::{CloseReason, KafkaRequest, ParsedRequest, api_of, parse_request};
 use crate::request_timer::RequestTimer;
 use crate::response::KafkaResponse;
@@ -96,6 +96,8 @@ enum QueuedWork {
     Other(HandleRequest, KafkaRequest),
     /// Handle the request with the state of earlier fetches.
     Fetch(KafkaRequest),
+    /// Handle the request with the share session.
+    Share(KafkaRequest),
     /// Send the answer to a SASL request.
     Answered(KafkaResponse),
     /// Tell the client which versions of ApiVersions there are.
@@ -340,6 +342,7 @@ impl RequestReader<'_> {
                     QueuedWork::Answered(response)
                 }
                 ApiHandler::Fetch => QueuedWork::Fetch(request),
+                ApiHandler::Share => QueuedWork::Share(request),
                 ApiHandler::Other(handle) => QueuedWork::Other(handle, request),
             },
             ParsedRequest::UnknownApiVersions { correlation_id } => {
@@ -401,6 +404,10 @@ async fn respond(
         QueuedWork::Produce(pending) => pending.wait(context, addresses, timer, refused).await,
         QueuedWork::Fetch(request) => {
             Box::pin(fetch::handle(context, addresses, &request, fetches)).await.map(Some)
+        }
+        QueuedWork::Share(request) => {
+            let fetch::FetchState { share_session, turn, .. } = fetches;
+            Box::pin(shares::fetch::handle(context, &request, share_session, turn)).await.map(Some)
         }
         QueuedWork::Other(handle, request) => handle(context, addresses, &request).await.map(Some),
         QueuedWork::Answered(response) => Ok(Some(response)),

@@ -4,8 +4,9 @@
 use crate::context::KafkaContext;
 use crate::handlers::admin::{ErrorMessages, KafkaError, duplicates, error_with_message};
 use crate::handlers::configs::{
-    AlterableConfig, BROKER, ConfigResource, alter_broker, alterable_log, write_alter_result,
+    AlterableConfig, BROKER, ConfigResource, GROUP, alter_broker, alterable_log, write_alter_result,
 };
+use crate::handlers::shares;
 use crate::kafka_errors::INVALID_REQUEST;
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -72,6 +73,10 @@ async fn alter(
     if resource.0 == BROKER {
         request.authorize_cluster()?;
         return alter_broker(settings);
+    } else if resource.0 == GROUP {
+        let values = settings.map(|it| Ok((it.key.to_owned(), it.value.map(str::to_owned))));
+        return shares::configs::alter(context, request, resource.1, values, true, validate_only)
+            .await;
     }
     let (admin, log) = alterable_log(context, request, resource)?;
     if let Some(key) = duplicates(settings.clone().map(|setting| setting.key)).first() {

@@ -3,14 +3,14 @@
 mod descriptions;
 mod optional;
 
-pub(super) use descriptions::is_list;
+pub(super) use descriptions::{config_type, is_list};
 
 use crate::context::KafkaContext;
 use crate::handlers::admin::KafkaError;
 use crate::kafka_errors::{INVALID_CONFIG, INVALID_REQUEST, REQUEST_TIMED_OUT};
 use crate::request::KafkaRequest;
 use crate::wire::{MalformedMessage, WireElement, WireReader, WireWriter};
-use descriptions::{config_type, describe_setting};
+use descriptions::describe_setting;
 use pyralog_model::SettingRow;
 use pyralog_shen::{Administration, LogMetadata};
 use std::sync::Arc;
@@ -18,11 +18,12 @@ use std::sync::Arc;
 /// Kafka's codes of resource types.
 pub(super) const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
+pub(super) const GROUP: i8 = 32;
 
 /// Kafka's codes of config sources: where a value comes from.
 const TOPIC_CONFIG: i8 = 1;
 const STATIC_BROKER_CONFIG: i8 = 4;
-const DEFAULT_CONFIG: i8 = 5;
+pub(super) const DEFAULT_CONFIG: i8 = 5;
 
 /// The type and the name of a resource that has settings.
 pub(super) type ConfigResource<'a> = (i8, &'a str);

@@ -1,10 +1,12 @@
 //! DeleteGroups: deletes groups without members, and their offsets.
 
 use crate::context::KafkaContext;
+use crate::handlers::shares::coordinator_error;
 use crate::kafka_errors::{NONE, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedMessage, WireWriter};
+use pyralog_groups::GroupError;
 
 /// The names in the request, sorted and without duplicates.
 pub(crate) fn read(request: &KafkaRequest) -> Result<Vec<&str>, MalformedMessage> {
@@ -25,8 +27,18 @@ pub(crate) async fn handle(
     out.count(names.len());
     for name in names {
         let deleted = async { request.groups(context, name)?.delete(name).await }.await;
+        let error = match deleted {
+            // As in Kafka, the settings outlast the group.
+            Err(GroupError::OtherType(_)) => request
+                .shares(context)
+                .delete(name, true)
+                .await
+                .err()
+                .map(|it| coordinator_error(it).0),
+            deleted => deleted.as_ref().err().map(group_error),
+        };
         out.string(name);
-        out.error_code(deleted.as_ref().map_or_else(group_error, |()| NONE));
+        out.error_code(error.unwrap_or(NONE));
         out.end_struct();
     }
     out.end_struct();

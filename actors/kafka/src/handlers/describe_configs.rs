@@ -1,12 +1,13 @@
-//! DescribeConfigs: the settings of logs and of this node. A resource that the request names
+//! DescribeConfigs: the settings of logs, share groups and this node. A resource that the request names
 //! twice is described once, so that the response cannot be many times larger than the request.
 
 use crate::context::KafkaContext;
 use crate::handlers::admin::{ErrorMessages, KafkaError};
 use crate::handlers::configs::{
-    BROKER, ConfigEntry, ConfigResource, TOPIC, broker_configs, find_log, topic_configs,
+    BROKER, ConfigEntry, ConfigResource, GROUP, TOPIC, broker_configs, find_log, topic_configs,
     unknown_resource_type,
 };
+use crate::handlers::shares;
 use crate::kafka_errors::{INVALID_REQUEST, NONE};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -73,7 +74,7 @@ pub(crate) async fn handle(
     let mut undescribed: BTreeSet<ConfigResource<'_>> =
         resources.clone().map(|described| described.resource).collect();
     let has_configs = |(resource_type, name): &ConfigResource<'_>| {
-        *resource_type == BROKER || context.view().log(name).is_some()
+        [BROKER, GROUP].contains(resource_type) || context.view().log(name).is_some()
     };
     let found = undescribed.iter().filter(|resource| has_configs(resource)).count();
     let is_documented = options.include_synonyms || options.include_documentation;
@@ -87,7 +88,10 @@ pub(crate) async fn handle(
         if !undescribed.remove(&described.resource) {
             continue;
         }
-        let configs = resource_configs(context, request, described.resource);
+        let configs = match described.resource {
+            (GROUP, name) => shares::configs::describe(context, request, name).await,
+            resource => resource_configs(context, request, resource),
+        };
         let result = resource_result(described, configs, options, &mut messages);
         out.note_error(result.error_code);
         out.encode(request.version, &result)?;

@@ -22,17 +22,18 @@ mod response;
 mod session;
 
 pub(crate) use pass::check_leader_epoch;
+pub(crate) use quota_turn::QuotaTurn;
 pub(crate) use request::{
     FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, read_isolation,
 };
 
 use crate::context::{ConnectionAddresses, KafkaContext};
+use crate::handlers::shares::ShareFetchSession;
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use append_watch::AppendWatch;
 use cold_reads::ColdReads;
 use pass::FetchPass;
-use quota_turn::QuotaTurn;
 use racks::RackRouting;
 use read_ahead::ReadAhead;
 use response::FetchResponse;
@@ -60,15 +61,16 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(600);
 pub(crate) struct FetchState {
     session: Option<FetchSession>,
     ahead: ReadAhead,
-    turn: QuotaTurn,
+    pub(crate) turn: QuotaTurn,
     watch: AppendWatch,
+    pub(crate) share_session: Option<ShareFetchSession>,
 }
 
 pub(crate) async fn handle(
     context: &KafkaContext,
     addresses: ConnectionAddresses,
     request: &KafkaRequest,
-    FetchState { session, ahead, turn, watch }: &mut FetchState,
+    FetchState { session, ahead, turn, watch, .. }: &mut FetchState,
 ) -> Result<KafkaResponse, CloseReason> {
     let mut fetch = FetchRequest::read(request)?;
     let mut session = match session::apply(session, context, request, &mut fetch) {

@@ -1,11 +1,12 @@
-//! IncrementalAlterConfigs: changes those settings of a log that the request names.
+//! IncrementalAlterConfigs: changes those settings of a log or a share group that the request names.
 
 use crate::context::KafkaContext;
 use crate::handlers::admin::{ErrorMessages, KafkaError, duplicates, error_with_message};
 use crate::handlers::configs::{
-    AlterableConfig, BROKER, ConfigResource, alter_broker, alterable_log, is_list,
+    AlterableConfig, BROKER, ConfigResource, GROUP, alter_broker, alterable_log, is_list,
     write_alter_result,
 };
+use crate::handlers::shares;
 use crate::kafka_errors::{INVALID_CONFIG, INVALID_REQUEST};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -100,10 +101,23 @@ async fn alter(
         };
         return alter_broker(changes.map(setting));
     }
-    let (admin, log) = alterable_log(context, request, resource)?;
-    if let Some(key) = duplicates(changes.clone().map(|change| change.key)).first() {
-        return Err((INVALID_REQUEST, format!("'{key}' is changed more than once")));
+    let check_keys = || match duplicates(changes.clone().map(|change| change.key)).first() {
+        Some(key) => Err((INVALID_REQUEST, format!("'{key}' is changed more than once"))),
+        None => Ok(()),
+    };
+    if resource.0 == GROUP {
+        check_keys()?;
+        let values = changes.map(|change| match change.operation {
+            APPEND | SUBTRACT => {
+                Err((INVALID_CONFIG, "no setting of a share group is a list".to_owned()))
+            }
+            _ => new_value(&LogSettings::default(), change),
+        });
+        return shares::configs::alter(context, request, resource.1, values, false, validate_only)
+            .await;
     }
+    let (admin, log) = alterable_log(context, request, resource)?;
+    check_keys()?;
     // As in Kafka, a setting that does not exist can be deleted.
     let changes =
         changes.filter(|change| change.operation != DELETE || LogSettings::is_key(change.key));

@@ -1,18 +1,18 @@
-//! ListConfigResources (KIP-1142): the logs and nodes, which are all that has settings. Version 0 lists only subscriptions
+//! ListConfigResources (KIP-1142): the logs, nodes and share groups, which are all that has settings. Version 0 lists only subscriptions
 //! to the metrics of clients, and there are none.
 
 use crate::context::KafkaContext;
-use crate::handlers::configs::{BROKER, TOPIC};
-use crate::kafka_errors::{NONE, UNSUPPORTED_VERSION};
+use crate::handlers::configs::{BROKER, GROUP, TOPIC};
+use crate::kafka_errors::{NONE, REQUEST_TIMED_OUT, UNSUPPORTED_VERSION};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::WireWriter;
 use pyralog_model::ResourceType;
 
-/// Kafka also has loggers, metrics of clients, and groups.
-const KNOWN_TYPES: [i8; 5] = [TOPIC, BROKER, 8, 16, 32];
+/// Kafka also has loggers, and metrics of clients.
+const KNOWN_TYPES: [i8; 5] = [TOPIC, BROKER, 8, 16, GROUP];
 
-pub(crate) fn handle(
+pub(crate) async fn handle(
     context: &KafkaContext,
     request: &KafkaRequest,
 ) -> Result<KafkaResponse, CloseReason> {
@@ -32,6 +32,10 @@ pub(crate) fn handle(
     };
     let mut resources = Vec::from_iter(is_wanted(TOPIC).then_some(logs).into_iter().flatten());
     resources.extend(is_wanted(BROKER).then_some(nodes).into_iter().flatten());
+    let groups =
+        if is_wanted(GROUP) { request.shares(context).list(false).await } else { Ok(Vec::new()) };
+    let error = if groups.is_ok() { error } else { REQUEST_TIMED_OUT };
+    resources.extend(groups.into_iter().flatten().map(|group| (GROUP, group.name)));
     let mut out = WireWriter::new(true, 64);
     out.i32(0); // throttle time
     out.error_code(error);

@@ -1,6 +1,7 @@
 //! ListGroups: the groups that this node coordinates, optionally filtered by state and type.
 
 use crate::context::KafkaContext;
+use crate::handlers::shares::coordinator_error;
 use crate::kafka_errors::{NONE, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -50,11 +51,24 @@ pub(crate) async fn handle(
     let mut types = vec![GroupType::Classic, GroupType::Consumer];
     types.retain(|it| accepts(&filters.types, it.as_str()));
     let memory = context.acquire_group_response_memory(0).await;
-    let (error, mut groups) = match request.list_groups(context, &states).await {
-        Ok(groups) => (NONE, groups),
-        Err(error) => (group_error(&error), Vec::new()),
+    let listed = async {
+        let mut groups =
+            request.list_groups(context, &states).await.map_err(|error| group_error(&error))?;
+        groups.retain(|group| types.contains(&group.group_type));
+        let mut shared = Vec::new();
+        if accepts(&filters.types, "share") {
+            shared = request
+                .shares(context)
+                .list(true)
+                .await
+                .map_err(|error| coordinator_error(error).0)?;
+            shared.retain(|group| accepts(&filters.states, &group.state));
+        }
+        Ok((groups, shared))
     };
-    groups.retain(|group| types.contains(&group.group_type));
+    let listed = listed.await;
+    let error = listed.as_ref().err().copied().unwrap_or(NONE);
+    let (groups, shared) = listed.unwrap_or_default();
     // Reserve everything at once: a growing buffer would take up to three times the bytes.
     let bytes =
         groups.iter().map(|group| group.group.len() + group.protocol_type.len() + GROUP_BYTES_MAX);
@@ -64,15 +78,21 @@ pub(crate) async fn handle(
         out.i32(0); // throttle time
     }
     out.error_code(error);
-    out.count(groups.len());
-    for group in groups {
-        out.string(&group.group);
-        out.string(&group.protocol_type);
+    out.count(groups.len() + shared.len());
+    let groups = groups
+        .iter()
+        .map(|it| (&it.group, &it.protocol_type, it.state.as_str(), it.group_type.as_str()));
+    let shared = shared
+        .iter()
+        .map(|it| (&it.name, &it.protocol_type, it.state.as_str(), it.group_type.as_str()));
+    for (name, protocol_type, state, group_type) in groups.chain(shared) {
+        out.string(name);
+        out.string(protocol_type);
         if version >= 4 {
-            out.string(group.state.as_str());
+            out.string(state);
         }
         if version >= 5 {
-            out.string(group.group_type.as_str());
+            out.string(group_type);
         }
         out.end_struct();
     }

@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod admin;
 pub(crate) mod groups;
+pub(crate) mod shares;
 pub(crate) mod transactions;
 
 use super::{FieldSchema, FieldType};

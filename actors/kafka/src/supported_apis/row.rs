@@ -39,6 +39,8 @@ pub(crate) enum ApiHandler {
     Other(HandleRequest),
     /// Like `Other`, with the fetch session of the connection.
     Fetch,
+    /// Like `Other`, with the share session of the connection.
+    Share,
 }
 
 /// The future is boxed, because the largest handler is far larger than an idle connection.

@@ -7,6 +7,7 @@ mod group_requests;
 mod members;
 mod offsets;
 mod rebalances;
+mod shares;
 mod static_members;
 
 pub use group_requests::start;

@@ -65,7 +65,7 @@ impl Harness {
     ) -> Harness {
         let mut pyramid = machine.start().await;
         let shen = pyramid.shen.clone();
-        let (mut children, groups) = node::children(&shen);
+        let (mut children, groups, shares) = node::children(&shen);
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let listeners = Arc::from([listener]);
@@ -74,6 +74,7 @@ impl Harness {
             access: node::open_access(),
             shen: shen.clone(),
             groups,
+            shares,
             producer_ids,
             settings,
             metrics: Default::default(),

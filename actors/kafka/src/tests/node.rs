@@ -4,6 +4,7 @@ use pyralog_access::Access;
 use pyralog_behaviour::ChildSpec;
 use pyralog_env::{RealClock, RealEntropy};
 use pyralog_groups::{GroupSettings, Groups, TransactionSettings, Transactions, groups_child};
+use pyralog_shares::{ShareArguments, Shares};
 use pyralog_shen::Shen;
 use pyralog_shen::test_node::TestMachine;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ pub fn machine() -> TestMachine {
 }
 
 /// The children that must start before the listener.
-pub fn children(shen: &Shen) -> (Vec<ChildSpec>, Groups) {
+pub fn children(shen: &Shen) -> (Vec<ChildSpec>, Groups, Shares) {
     // Without the delay for further members the tests are faster.
     let settings = GroupSettings {
         initial_rebalance_delay: Duration::ZERO,
@@ -30,8 +31,20 @@ pub fn children(shen: &Shen) -> (Vec<ChildSpec>, Groups) {
         ..GroupSettings::default()
     };
     let (clock, entropy) = (Arc::new(RealClock::default()), Arc::new(RealEntropy));
-    let groups = Groups::new(shen.clone(), clock, entropy, settings);
-    (vec![groups_child(&groups), Transactions::new(&groups, shen).child()], groups)
+    let groups = Groups::new(shen.clone(), clock.clone(), entropy.clone(), settings);
+    let shares = Shares::new(ShareArguments {
+        shen: shen.clone(),
+        groups: groups.clone(),
+        access: open_access(),
+        clock,
+        entropy,
+        memory_bytes: 1 << 20,
+    });
+    (
+        vec![groups_child(&groups), Transactions::new(&groups, shen).child(), shares.child()],
+        groups,
+        shares,
+    )
 }
 
 /// Accepts every client.

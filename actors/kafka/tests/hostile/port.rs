@@ -43,7 +43,7 @@ impl ProducerIdSource for CountedProducerIds {
 /// Starts a node whose listener does not create logs automatically.
 pub async fn start() -> SocketAddr {
     let mut pyramid = node::machine().start().await;
-    let (mut children, groups) = node::children(&pyramid.shen);
+    let (mut children, groups, shares) = node::children(&pyramid.shen);
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("it is bound");
     let settings = KafkaSettings { auto_create_logs: false, ..KafkaSettings::default() };
@@ -53,6 +53,7 @@ pub async fn start() -> SocketAddr {
         access: node::open_access(),
         shen: pyramid.shen.clone(),
         groups,
+        shares,
         producer_ids,
         settings,
         metrics: Default::default(),

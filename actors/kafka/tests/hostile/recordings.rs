@@ -5,6 +5,8 @@
 mod admin;
 #[path = "groups.rs"]
 mod groups;
+#[path = "shares.rs"]
+mod shares;
 #[path = "transactions.rs"]
 mod transactions;
 
@@ -123,6 +125,7 @@ fn frame(key: ApiKey, version: i16, size: usize) -> Vec<u8> {
         ApiKey::InitProducerId => encode(&init_producer_id(version, size), version),
         other => groups::body(other, version, size)
             .or_else(|| admin::body(other, version, size))
+            .or_else(|| shares::body(other, version, size))
             .or_else(|| transactions::body(other, version, size))
             .unwrap_or_else(|| panic!("{other:?} is served and has no recording")),
     };

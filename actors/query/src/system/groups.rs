@@ -1,6 +1,7 @@
 //! `sys.groups` and `sys.group_members`: consumer groups and their members.
 
 use super::SystemSources;
+use super::share_partitions::{ShareTable, share_rows};
 use super::table::SystemColumnType::{Number, Text};
 use super::table::{
     RequestedColumns, Row, RowStream, SystemTableDefinition, TableAccess, number, text_of,
@@ -15,7 +16,7 @@ pub const ASKED_AT_ONCE: usize = 16;
 
 pub static GROUPS: SystemTableDefinition = SystemTableDefinition {
     name: "groups",
-    meaning: "the consumer groups",
+    meaning: "the consumer groups and share groups",
     access: TableAccess::Rows(|caller, row| caller.may_see(ResourceType::Group, text_of(&row[0]))),
     columns: &[
         ("group_name", Text, "the group"),
@@ -25,14 +26,21 @@ pub static GROUPS: SystemTableDefinition = SystemTableDefinition {
         ("generation", Number, "raised by every rebalance"),
         ("assignor", Text, "the strategy that assigns partitions; NULL without members"),
         ("leader", Text, "the member that assigns the partitions"),
-        ("group_type", Text, "classic, or consumer if the coordinator assigns the partitions"),
+        (
+            "group_type",
+            Text,
+            "classic, consumer if the coordinator assigns the partitions, or share",
+        ),
     ],
-    read: groups,
+    read: |sources, wanted| {
+        let shared = share_rows(&sources, &GROUPS, ShareTable::Groups);
+        groups(sources, wanted).chain(shared).boxed()
+    },
 };
 
 pub static GROUP_MEMBERS: SystemTableDefinition = SystemTableDefinition {
     name: "group_members",
-    meaning: "the members of the consumer groups",
+    meaning: "the members of the consumer groups and share groups",
     access: TableAccess::Rows(|caller, row| caller.may_see(ResourceType::Group, text_of(&row[0]))),
     columns: &[
         ("group_name", Text, "the group"),
@@ -41,7 +49,10 @@ pub static GROUP_MEMBERS: SystemTableDefinition = SystemTableDefinition {
         ("client", Text, "the client's own id"),
         ("host", Text, "the client's address"),
     ],
-    read: members,
+    read: |sources, wanted| {
+        let shared = share_rows(&sources, &GROUP_MEMBERS, ShareTable::Members);
+        members(sources, wanted).chain(shared).boxed()
+    },
 };
 
 /// The error of a query that cannot read a group.

@@ -38,6 +38,7 @@ impl Fixture {
             durable: None,
             column_files: None,
             mirrors: None,
+            shares: None,
             programs: None,
             shen,
             pharaoh: pharaoh.clone(),

@@ -102,6 +102,9 @@ fn reset_all(
     for offset in committed {
         logs.entry(offset.log).or_default().push(offset.partition);
     }
+    for queue in group.share.into_iter().flat_map(|share| share.partitions) {
+        logs.entry(queue.log).or_default().push(queue.partition);
+    }
     let each = |dry_run| {
         let format_log = |(log, partitions): (&String, &Vec<u32>)| {
             reset_one(client, arguments, log, partitions.clone(), dry_run)

@@ -85,6 +85,7 @@ pub struct PyramidSettings {
     pub actor_idle_timeout: Duration,
     pub mirror_sources_dir: Option<PathBuf>,
     pub mirror_memory_bytes: u64,
+    pub share_memory_bytes: u64,
     pub outbound_hosts: OutboundHosts,
     pub outbound_secrets_file: Option<PathBuf>,
     pub group_rebalance_delay: Duration,
@@ -212,6 +213,7 @@ impl PyramidSettings {
             actor_idle_timeout: keys.duration("actor_idle_timeout"),
             mirror_sources_dir: keys.path("mirror_sources_dir"),
             mirror_memory_bytes: keys.number("mirror_memory"),
+            share_memory_bytes: keys.number("share_memory"),
             outbound_hosts: OutboundHosts::parse(
                 keys.list("outbound_hosts").iter().map(String::as_str),
             )

@@ -52,14 +52,14 @@ fn next_record<'a>(records: &mut &'a [u8], name: &str) -> Option<ValueAndHeader<
 }
 
 /// The inner `None` stands for null.
-fn field<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
+pub(super) fn field<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     match varlong(rest)? {
         -1 => Some(None),
         length => rest.split_off(..usize::try_from(length).ok()?).map(Some),
     }
 }
 
-fn varlong(rest: &mut &[u8]) -> Option<i64> {
+pub(super) fn varlong(rest: &mut &[u8]) -> Option<i64> {
     let mut raw = 0_u64;
     for shift in (0..64).step_by(7) {
         let byte = *rest.split_off_first()?;

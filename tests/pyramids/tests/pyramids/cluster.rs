@@ -7,7 +7,9 @@ use crate::random::Random;
 use crate::report::{count, fail, note, require};
 use crate::workload::kafka::TopicPartition;
 use crate::workload::tickets::TicketModel;
-use crate::workload::{self, AccessModel, ActorModel, GroupModel, SchemaModel, TransferModel};
+use crate::workload::{
+    self, AccessModel, ActorModel, GroupModel, QueueModel, SchemaModel, TransferModel,
+};
 use crate::world::{ClusterSetup, Network, Node, NodeProcess, ProcessPhase};
 use pyralog_directory::Directory;
 use pyralog_model::{ClusterId, LogNumber, NodeNumber, PartitionId};
@@ -36,6 +38,7 @@ pub struct RunShape {
     pub has_logins: bool,
     pub has_sql: bool,
     pub has_schemas: bool,
+    pub has_queues: bool,
     /// The cluster repairs and balances itself. Witnesses and drains do not depend on this.
     pub has_planner: bool,
     /// All logs are backed up, and some are tiered.
@@ -58,6 +61,7 @@ pub struct Cluster {
     pub actors: ActorModel,
     pub access: AccessModel,
     pub schemas: SchemaModel,
+    pub queues: QueueModel,
     /// It is set when the mirror has created its log.
     pub mirror: OnceCell<Rc<MirrorRun>>,
     /// No fault is in effect, and the cluster was whole after the last one.
@@ -112,6 +116,7 @@ impl Cluster {
             actors: ActorModel::default(),
             access: AccessModel::default(),
             schemas: SchemaModel::default(),
+            queues: QueueModel::default(),
             mirror: OnceCell::new(),
             is_calm: Cell::new(false),
             has_damage: Cell::new(false),

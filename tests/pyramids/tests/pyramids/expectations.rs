@@ -236,6 +236,11 @@ pub async fn check_end_of_run(cluster: &Cluster) {
         let attempt = async || cluster.schemas.check_end(cluster).await;
         cluster.eventually("the registry takes a schema, and lists all", attempt).await;
     }
+    if cluster.shape.has_queues {
+        cluster
+            .eventually("all jobs are done", async || cluster.queues.check_end(cluster).await)
+            .await;
+    }
     if cluster.shape.has_transactions {
         let attempt = async || cluster.transfers.check_end(cluster).await;
         cluster.eventually("all transactions have ended", attempt).await;

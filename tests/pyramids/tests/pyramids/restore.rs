@@ -87,6 +87,7 @@ pub async fn lose_and_restore(old: &Rc<Cluster>) {
     let events = adopt_models(old, &new, chosen).await;
     old.tickets.check_restored(&new).await;
     new.schemas.continue_from(&old.schemas);
+    new.queues.continue_from(&old.queues, &events);
 
     new.partitions().into_iter().for_each(|model| drop(spawn_local(produce(new.clone(), model))));
     workload::start(&new);

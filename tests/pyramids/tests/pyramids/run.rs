@@ -37,6 +37,7 @@ async fn run_cluster(seed: u64) {
         has_logins: random.chance(Series::of(seed).actors_percent),
         has_sql: random.chance(25),
         has_schemas: seed % if Series::of(seed).has_restore { 2 } else { 6 } == 1,
+        has_queues: seed % if Series::of(seed).has_restore { 3 } else { 6 } == 2,
         has_planner: random.chance(35),
         has_bucket: Series::of(seed).has_bucket
             || Series::of(seed).has_transactions && seed.is_multiple_of(2),

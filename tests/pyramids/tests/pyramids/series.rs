@@ -30,7 +30,7 @@ pub static SERIES: [Series; 5] = [
         actors_percent: 6,
         runs: 36,
         runs_full: 2_000,
-        counts: &[&FAULT_COUNTS, &EFFECT_COUNTS, &MIRROR_COUNTS, &SCHEMA_COUNTS],
+        counts: &[&FAULT_COUNTS, &EFFECT_COUNTS, &MIRROR_COUNTS, &SCHEMA_COUNTS, &QUEUE_COUNTS],
         bugs: &BUGS,
     },
     Series {
@@ -74,7 +74,7 @@ pub static SERIES: [Series; 5] = [
         actors_percent: 100,
         runs: 6,
         runs_full: 500,
-        counts: &[&RESTORE_COUNTS, &SCHEMA_COUNTS],
+        counts: &[&RESTORE_COUNTS, &SCHEMA_COUNTS, &QUEUE_COUNTS],
         bugs: &RESTORE_BUGS,
     },
 ];
@@ -117,6 +117,7 @@ const MIRROR_COUNTS: [&str; 9] = [
 const SCHEMA_COUNTS: [&str; 3] =
     ["checked schema ids", "checked subjects", "schemas: refused versions"];
 
+const QUEUE_COUNTS: [&str; 2] = ["checked queues", "queues: accepted records"];
 const BUGS: [ClusterBug; 6] = [
     ClusterBug::RegistryWriterIsUnfenced,
     ClusterBug::RegistryAnswersWhileStale,

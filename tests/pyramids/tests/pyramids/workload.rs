@@ -9,6 +9,7 @@ mod members;
 pub mod messages;
 mod parking;
 mod producer;
+mod queues;
 pub mod reads;
 mod schemas;
 pub mod sequence;
@@ -20,6 +21,7 @@ pub use access::AccessModel;
 pub use actors::{Account, ActorModel};
 pub use groups::{GroupModel, commit_offset, committed_offset};
 pub use producer::{produce, produce_at_least};
+pub use queues::QueueModel;
 pub use schemas::SchemaModel;
 pub use transfers::TransferModel;
 
@@ -41,6 +43,9 @@ pub fn start(cluster: &Rc<Cluster>) {
     }
     if cluster.shape.has_schemas {
         schemas::start(cluster);
+    }
+    if cluster.shape.has_queues {
+        queues::start(cluster);
     }
     if cluster.shape.has_logins {
         spawn_local(access::change_rules(cluster.clone()));

@@ -89,6 +89,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
             tier: None,
             mirror_sources_dir: None,
             mirror_memory_bytes: 1 << 20,
+            share_memory_bytes: 1 << 20,
             timing: ElectionTiming {
                 election_timeout: Duration::from_millis(300),
                 heartbeat_interval: Duration::from_millis(100),

@@ -138,6 +138,26 @@ export interface Group extends GroupSummary {
     end: number | null;
     lag: number | null;
   }[];
+  share?: ShareGroup;
+}
+
+export interface ShareGroup {
+  name: string;
+  settings: Record<string, string>;
+  partitions: {
+    log: string;
+    partition: number;
+    start: number;
+    waiting: number | null;
+    locked: number;
+    delayed: number;
+    dying: number;
+    dead: number;
+    dropped: number;
+    expired: number;
+    oldest_age_ms: number | null;
+    problem: string | null;
+  }[];
 }
 
 export interface TreeNode {

@@ -1,4 +1,4 @@
-// All consumer groups.
+// All consumer groups and share groups.
 
 import type { VNode } from "preact";
 import type { GroupSummary } from "../api/documents";
@@ -12,7 +12,8 @@ import { Table } from "../parts/table";
 import { sum, visible } from "../text/format";
 
 const LAGS =
-  "SELECT group_name, count(*), CASE WHEN count(lag) = count(*) THEN sum(lag) END FROM sys.group_offsets GROUP BY 1";
+  "SELECT group_name, count(*), CASE WHEN count(lag) = count(*) THEN sum(lag) END FROM " +
+  "(SELECT group_name, lag FROM sys.group_offsets UNION ALL SELECT group_name, waiting FROM sys.share_partitions) GROUP BY 1";
 
 export function GroupList(): VNode {
   const list = useDocument<{ groups: GroupSummary[] }>(

@@ -70,7 +70,7 @@ export function ResetForm({ group, onReset }: { group: Group; onReset: () => voi
         <label>
           Log
           <select name="log" required>
-            {[...new Set(group.offsets.map(({ log }) => log))].map((log) => (
+            {[...new Set((group.share?.partitions ?? group.offsets).map(({ log }) => log))].map((log) => (
               <option key={log}>{log}</option>
             ))}
           </select>

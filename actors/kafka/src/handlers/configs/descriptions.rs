@@ -2,7 +2,7 @@
 //! broker setting that holds the default.
 
 /// Kafka's codes of setting types.
-pub(super) mod config_type {
+pub(in crate::handlers) mod config_type {
     pub(in crate::handlers) const BOOLEAN: i8 = 1;
     pub(in crate::handlers) const STRING: i8 = 2;
     pub(in crate::handlers) const INT: i8 = 3;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 const TURN_S: f64 = 0.25;
 
 #[derive(Default)]
-pub(super) struct QuotaTurn {
+pub(crate) struct QuotaTurn {
     /// `None` before the first fetch.
     due: Option<Instant>,
     rotations: u64,
@@ -21,14 +21,14 @@ pub(super) struct QuotaTurn {
 
 impl QuotaTurn {
     /// The time until the next turn. A new connection begins behind all others.
-    pub(super) fn wait_time(&mut self, caller: &Caller) -> Duration {
+    pub(crate) fn wait_time(&mut self, caller: &Caller) -> Duration {
         let (now, debt) = (Instant::now(), caller.charge(QuotaKind::Consume, 0));
         // A raised quota ends the wait early.
         self.due.get_or_insert(now + debt).saturating_duration_since(now).min(debt)
     }
 
     /// The limit for the records of a response.
-    pub(super) fn bytes_max(caller: &Caller) -> usize {
+    pub(crate) fn bytes_max(caller: &Caller) -> usize {
         caller.rate(QuotaKind::Consume).map_or(usize::MAX, |rate| {
             let debt_s = caller.charge(QuotaKind::Consume, 0).as_secs_f64();
             (rate as f64 * TURN_S / (1.0 + debt_s).powi(2)).ceil() as usize
@@ -50,7 +50,7 @@ impl QuotaTurn {
     }
 
     /// A response without records keeps the turn.
-    pub(super) fn end(&mut self, caller: &Caller, bytes: usize) {
+    pub(crate) fn end(&mut self, caller: &Caller, bytes: usize) {
         if bytes > 0 {
             self.due = Some(Instant::now() + caller.charge(QuotaKind::Consume, bytes));
         }

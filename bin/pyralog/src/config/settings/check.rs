@@ -53,6 +53,11 @@ impl NodeSettings {
                 "mirror_memory is less than 1MiB".to_owned(),
                 "the default is 128MiB",
             )?;
+            require(
+                pyramid.share_memory_bytes >= 1 << 20,
+                "share_memory is less than 1MiB".to_owned(),
+                "the default is 128MiB",
+            )?;
             if let Some(path) = &pyramid.outbound_secrets_file {
                 pyralog_durable::OutboundSecrets::read(path)
                     .map_err(|cause| ConfigError::new(cause, ErrorLocation::Whole))?;

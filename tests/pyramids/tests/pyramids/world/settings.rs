@@ -211,6 +211,7 @@ fn pyramid_arguments(
         small_cluster_pyramids: 4,
         mirror_sources_dir: Some(sources_folder(std::process::id())),
         mirror_memory_bytes: 1 << 20,
+        share_memory_bytes: 1 << 20,
         kafka_listeners: Arc::new([kafka]),
         tier: start.bucket.clone().map(tier_options),
         kafka_settings: KafkaSettings {

@@ -1,0 +1,161 @@
+//! The documents of share groups, under `/v1/groups/{name}`.
+
+use super::{AssignedLog, ConsumedRecord, ErrorBody};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// A share group.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShareGroupDetails {
+    /// Its name.
+    pub name: String,
+    /// The settings that were given.
+    pub settings: BTreeMap<String, String>,
+    /// Its Kafka clients. Workers over HTTP are no members.
+    pub members: Vec<ShareMember>,
+    /// The partitions of the logs that it reads.
+    pub partitions: Vec<SharePartition>,
+}
+
+impl ShareGroupDetails {
+    /// Removes the other logs.
+    pub fn retain_logs(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.partitions.retain(|it| is_kept(&it.log));
+        for member in &mut self.members {
+            member.logs.retain(|log| is_kept(log));
+            member.assigned.retain(|it| is_kept(&it.log));
+        }
+    }
+}
+
+/// A member of a share group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShareMember {
+    /// The member id.
+    pub member: String,
+    /// It grows with each new assignment.
+    pub epoch: i32,
+    /// The `client.rack` of the client.
+    pub rack: Option<String>,
+    /// The `client.id` of the client.
+    pub client_id: String,
+    /// The address of the client.
+    pub client_host: String,
+    /// The logs that it reads.
+    pub logs: Vec<String>,
+    /// Its partitions.
+    pub assigned: Vec<AssignedLog>,
+}
+
+/// The queue of a share group in one partition.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharePartition {
+    /// The name of the log.
+    pub log: String,
+    /// The number of the partition.
+    pub partition: u32,
+    /// The first offset that is not finished.
+    pub start: u64,
+    /// The offsets that are due and have no lock, and those that were never read. `null` if the partition is not available.
+    pub waiting: Option<u64>,
+    /// The records that workers have.
+    pub locked: u64,
+    /// The records that wait for their time.
+    pub delayed: u64,
+    /// The records whose dead letters are not written yet.
+    pub dying: u64,
+    /// The dead records that a retry would offer again.
+    pub dead: u64,
+    /// All dead letters so far.
+    pub dead_letters: u64,
+    /// The records that have failed without a log for dead letters.
+    pub dropped: u64,
+    /// The unfinished offsets that the log has removed.
+    pub expired: u64,
+    /// The age of the first waiting or locked record.
+    pub oldest_age_ms: Option<u64>,
+    /// Why the queue does not work fully.
+    pub problem: Option<String>,
+}
+
+/// `PUT /v1/groups/{name}`: creates a share group.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct CreateShareGroupRequest {
+    /// Its settings.
+    pub settings: BTreeMap<String, String>,
+    /// The logs in which it begins now. In other logs it begins when a worker first asks.
+    pub logs: Vec<String>,
+}
+
+/// `PATCH /v1/groups/{name}`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AlterShareGroupRequest {
+    /// `null` restores the default.
+    pub settings: BTreeMap<String, Option<String>>,
+}
+
+/// `POST /v1/groups/{name}/take`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TakeRequest {
+    /// The name of the log.
+    pub log: String,
+    /// The most records. The default is 1.
+    pub max: Option<u32>,
+    /// How long to wait for the first record. The default is 0.
+    pub wait_ms: Option<u64>,
+}
+
+/// The response to a [`TakeRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TakeResponse {
+    /// The locked records.
+    pub records: Vec<LockedRecord>,
+    /// How long the locks last. Absent without records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lock_ms: Option<u64>,
+}
+
+/// A record that a worker has locked.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockedRecord {
+    /// Names this lock. Only the same user can use it.
+    pub receipt: String,
+    /// The number of this attempt, from 1.
+    pub attempt: u16,
+    /// The record.
+    #[serde(flatten)]
+    pub record: ConsumedRecord,
+}
+
+/// `POST /v1/groups/{name}/accept`, `release`, `reject` and `renew`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ReceiptsRequest {
+    /// The receipts of the records.
+    pub receipts: Vec<String>,
+    /// Only for `release`: the time until the next attempt. The default is the group's backoff.
+    pub delay_ms: Option<u64>,
+}
+
+/// The response to a [`ReceiptsRequest`]. The receipts of one partition succeed or fail together.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReceiptsResponse {
+    /// The number of receipts that have succeeded.
+    pub acknowledged: usize,
+    /// The other receipts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed: Vec<String>,
+    /// The first error. The status of the response is that of this error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<ErrorBody>,
+}
+
+/// `POST /v1/groups/{name}/retry`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetryResponse {
+    /// The dead records that are offered again.
+    pub retried: u64,
+}

@@ -1,0 +1,75 @@
+// The queues and the settings of a share group.
+
+import type { VNode } from "preact";
+import type { ShareGroup } from "../api/documents";
+import { path, request } from "../api/requests";
+import { closeDialog, DialogButton, Form } from "../parts/forms";
+import { Card } from "../parts/layout";
+import { Table } from "../parts/table";
+import { sum, visible } from "../text/format";
+
+export function Queues({ partitions, settings }: ShareGroup): VNode {
+  const problems = partitions.filter(({ problem }) => problem);
+  return (
+    <>
+      {problems.length > 0 && (
+        <Card title="Problems">
+          <Table
+            rows={problems}
+            empty=""
+            columns={[
+              { title: "Partition", cell: ({ log, partition }) => visible(`${log}/${partition}`) },
+              { title: "Problem", kind: "wrapped", cell: ({ problem }) => visible(problem ?? "", 1_000) },
+            ]}
+          />
+        </Card>
+      )}
+      <Card title="Queues">
+        <Table
+          rows={partitions}
+          empty="No worker has asked for a record yet."
+          columns={[
+            {
+              title: "Log",
+              kind: "wide",
+              cell: ({ log, partition, start }) => (
+                <a href={path`#/logs/${log}?partitions=${partition}&from=${start}`}>{visible(log)}</a>
+              ),
+            },
+            { title: "Partition", number: (one) => one.partition },
+            { title: "Waiting", number: (one) => one.waiting },
+            { title: "Locked", number: (one) => one.locked },
+            { title: "Delayed", number: (one) => one.delayed },
+            { title: "Dead", number: (one) => one.dead + one.dying },
+            { title: "Dropped", number: (one) => one.dropped },
+            { title: "Expired", number: (one) => one.expired },
+            { title: "Oldest in s", number: ({ oldest_age_ms: ms }) => ms && Math.floor(ms / 1_000) },
+          ]}
+        />
+      </Card>
+      <Card title="Settings">
+        <Table
+          rows={Object.entries(settings)}
+          empty="All settings have their defaults."
+          columns={[
+            { title: "Setting", kind: "wide", cell: ([key]) => visible(key) },
+            { title: "Value", cell: ([, value]) => visible(value) },
+          ]}
+        />
+      </Card>
+    </>
+  );
+}
+
+export function RetryButton({ group, onRetry }: { group: ShareGroup; onRetry: () => void }): VNode | null {
+  const dead = sum(group.partitions.map((one) => one.dead));
+  const retry = (): Promise<void> =>
+    request(path`groups/${group.name}/retry`, { body: {} }).then(closeDialog).then(onRetry);
+  return dead ? (
+    <DialogButton title="Retry dead records">
+      <Form action="Retry" run={retry}>
+        <p>This group offers its dead records again, each with all attempts. It has {dead}.</p>
+      </Form>
+    </DialogButton>
+  ) : null;
+}

@@ -1,0 +1,236 @@
+//! Describes share groups, from their stored states, the ends of their logs, and their running queues.
+
+use crate::leaders::{LeaderOrder, LeaderReply};
+use crate::partition::{LiveQueue, QueueKey};
+use crate::shard::orders::{GroupReport, QueueReport, ShardOrder, ShardReply};
+use crate::shares::{Shares, unexpected_reply};
+use futures::future::try_join_all;
+use futures::{StreamExt, stream};
+use pyralog_api::{ShareGroupDetails, SharePartition};
+use pyralog_model::{ApiError, Offset, PartitionId};
+use pyralog_shen::Watermarks;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// The time for the ends of the logs, and again for the ages. Both are left out afterwards.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+const WARNINGS_TIMEOUT: Duration = Duration::from_secs(3);
+const AGE_READS_MAX: usize = 8;
+/// How long the status mentions dropped and expired records.
+const LOSS_WARNING_MS: i64 = 24 * 3_600_000;
+
+/// A partition, with what only this module needs.
+struct DescribedQueue {
+    shown: SharePartition,
+    id: PartitionId,
+    first_due: u64,
+    has_recent_loss: bool,
+}
+
+impl Shares {
+    /// All groups. For `is_local`, only those whose shards this node leads.
+    pub(crate) async fn list(
+        &self,
+        is_local: bool,
+        with_queues: bool,
+    ) -> Result<Vec<GroupReport>, ApiError> {
+        let is_here = |shard: &u32| {
+            self.log.partition(*shard).and_then(|it| it.leader()) == Some(self.shen.view().node())
+        };
+        let shards = (0..self.shard_count()?).filter(|shard| !is_local || is_here(shard));
+        let lists = shards.map(|shard| async move {
+            match self.ask_shard(shard, ShardOrder::List { with_queues }).await? {
+                ShardReply::Groups(reports) => Ok(reports),
+                _ => Err(unexpected_reply()),
+            }
+        });
+        let mut reports = try_join_all(lists).await?.concat();
+        reports.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(reports)
+    }
+
+    /// The groups whose shards this node leads, without ages. For metrics.
+    pub async fn describe_own(&self) -> Vec<ShareGroupDetails> {
+        let reports =
+            timeout(LOOKUP_TIMEOUT, self.list(true, true)).await.ok().and_then(Result::ok);
+        self.describe(reports.unwrap_or_default(), false).await
+    }
+
+    /// What the status of the cluster must mention. It names a shard without a leader by itself.
+    pub async fn warnings(&self) -> Vec<String> {
+        let Ok(Ok(reports)) = timeout(WARNINGS_TIMEOUT, self.list(false, true)).await else {
+            return Vec::new();
+        };
+        let mut warnings = Vec::new();
+        for (report, queues) in reports.iter().zip(self.describe_queues(&reports).await) {
+            let name = report.name.escape_debug();
+            let lost = queues.iter().filter(|it| it.has_recent_loss).map(|it| &it.shown);
+            let (dropped, expired) = lost.fold((0, 0), |(dropped, expired), it| {
+                (dropped + it.dropped, expired + it.expired)
+            });
+            if dropped > 0 {
+                warnings.push(format!(
+                    "share group '{name}' has dropped failed records: {dropped}; keep the next ones with `pyralog group alter NAME --dead-letters LOG`"
+                ));
+            }
+            if expired > 0 {
+                warnings.push(format!(
+                    "share group '{name}' had not finished offsets that their logs have removed: {expired}; add workers, or keep the records longer"
+                ));
+            }
+            let mut problems =
+                queues.iter().filter_map(|it| Some((&it.shown, it.shown.problem.as_ref()?)));
+            if let Some((SharePartition { log, partition, .. }, problem)) = problems.next() {
+                let others = Some(problems.count())
+                    .filter(|it| *it > 0)
+                    .map_or(String::new(), |it| format!(" and {it} more"));
+                warnings.push(format!(
+                    "share group '{name}' in partition {log}/{partition}{others}: {problem}"
+                ));
+            }
+        }
+        warnings
+    }
+
+    pub(crate) async fn describe(
+        &self,
+        reports: Vec<GroupReport>,
+        with_ages: bool,
+    ) -> Vec<ShareGroupDetails> {
+        let mut all = self.describe_queues(&reports).await;
+        let deadline = Instant::now() + LOOKUP_TIMEOUT;
+        let with_work = all.iter_mut().flatten().filter(|it| {
+            with_ages && it.shown.waiting.is_some_and(|waiting| waiting + it.shown.locked > 0)
+        });
+        let reads = Vec::from_iter(with_work.map(|queue| async {
+            queue.shown.oldest_age_ms = self.age_ms(queue.id, queue.first_due).await
+        }));
+        let _ = timeout_at(
+            deadline,
+            stream::iter(reads).buffer_unordered(AGE_READS_MAX).collect::<()>(),
+        )
+        .await;
+        let details = |(report, queues): (GroupReport, Vec<DescribedQueue>)| ShareGroupDetails {
+            name: report.name,
+            settings: report.stored.settings,
+            members: report.members,
+            partitions: queues.into_iter().map(|it| it.shown).collect(),
+        };
+        reports.into_iter().zip(all).map(details).collect()
+    }
+
+    /// The age of the first record from this offset on.
+    async fn age_ms(&self, id: PartitionId, offset: u64) -> Option<u64> {
+        let mut reader =
+            self.all_nodes.records().reader_of_remaining(id, Offset(offset), 4 << 10).await.ok()?;
+        let written_ms =
+            Some(reader.next_record().ok()??.record.timestamp).filter(|it| *it >= 0)?;
+        Some((self.clock.wall().0 - written_ms).max(0) as u64)
+    }
+
+    async fn describe_queues(&self, reports: &[GroupReport]) -> Vec<Vec<DescribedQueue>> {
+        let partitions_of = |report: &GroupReport| {
+            let logs = report.logs.iter().filter_map(|name| self.shen.view().log(name));
+            Vec::from_iter(
+                logs.flat_map(|log| log.partition_ids().map(move |id| (log.name.to_string(), id))),
+            )
+        };
+        let partitions = Vec::from_iter(reports.iter().map(partitions_of));
+        let ids = BTreeSet::from_iter(partitions.iter().flatten().map(|(_, id)| *id));
+        let (ends, mut live) = match ids.is_empty() {
+            true => Default::default(),
+            false => tokio::join!(self.ends(ids), self.observe(reports)),
+        };
+        let describe = |(report, partitions): (&GroupReport, Vec<(String, PartitionId)>)| {
+            let stored = BTreeMap::from_iter(
+                report.queues.iter().map(|it| ((it.log.as_str(), it.partition), it)),
+            );
+            let describe = |(log, id): (String, PartitionId)| {
+                let stored = stored
+                    .get(&(log.as_str(), id.partition.0))
+                    .copied()
+                    .cloned()
+                    .unwrap_or_default();
+                let live =
+                    live.remove(&QueueKey { group: report.name.clone(), id }).unwrap_or_default();
+                self.describe_queue(id, QueueReport { log, ..stored }, ends.get(&id), live)
+            };
+            partitions.into_iter().map(describe).collect()
+        };
+        reports.iter().zip(partitions).map(describe).collect()
+    }
+
+    /// One node that is down must not hide the partitions of the others.
+    async fn ends(&self, ids: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, Watermarks> {
+        let mut by_leader = BTreeMap::<_, Vec<_>>::new();
+        ids.into_iter()
+            .for_each(|id| by_leader.entry(self.leader_of(id).ok()).or_default().push(id));
+        let lookups = by_leader.into_values().map(|ids| async move {
+            let ends = timeout(LOOKUP_TIMEOUT, self.all_nodes.records().offsets(&ids))
+                .await
+                .unwrap_or_default();
+            Vec::from_iter(ids.into_iter().zip(ends).filter_map(|(id, end)| Some((id, end.ok()?))))
+        });
+        futures::future::join_all(lookups).await.into_iter().flatten().collect()
+    }
+
+    async fn observe(&self, reports: &[GroupReport]) -> BTreeMap<QueueKey, LiveQueue> {
+        let replies = self
+            .ask_all(LeaderOrder::Observe(reports.iter().map(|it| it.name.clone()).collect()))
+            .await;
+        replies
+            .into_iter()
+            .flat_map(|it| if let LeaderReply::Observed(queues) = it { queues } else { Vec::new() })
+            .collect()
+    }
+
+    fn describe_queue(
+        &self,
+        id: PartitionId,
+        mut stored: QueueReport,
+        ends: Option<&Watermarks>,
+        live: LiveQueue,
+    ) -> DescribedQueue {
+        if stored.log_number != id.log {
+            // The state is that of an earlier log with this name, until a worker comes.
+            let end = self
+                .shen
+                .view()
+                .directory()
+                .inherited_end(id, stored.log_number)
+                .unwrap_or_default()
+                .0;
+            stored = match end {
+                0 => QueueReport { log: stored.log, counts: stored.counts, ..Default::default() },
+                _ => QueueReport {
+                    next: stored.next.min(end),
+                    start: stored.start.min(end),
+                    first_due: stored.first_due.min(end),
+                    ..stored
+                },
+            };
+        }
+        let (QueueReport { counts, next, .. }, log_start) =
+            (stored.clone(), ends.map_or(0, |it| it.log_start.0));
+        let unread = ends.map(|it| it.high.0.saturating_sub(next.max(log_start)));
+        let shown = SharePartition {
+            log: stored.log,
+            partition: id.partition.0,
+            start: stored.start.max(log_start),
+            waiting: unread.map(|unread| (unread + stored.due).saturating_sub(live.locked)),
+            locked: live.locked,
+            delayed: stored.delayed,
+            dying: stored.dying,
+            dead: stored.dead,
+            dead_letters: counts.dead_letters,
+            dropped: counts.dropped,
+            expired: counts.expired + log_start.saturating_sub(next),
+            oldest_age_ms: None,
+            problem: live.problem,
+        };
+        let has_recent_loss =
+            log_start > next || self.clock.wall().0 - counts.last_loss_ms < LOSS_WARNING_MS;
+        DescribedQueue { shown, id, first_due: stored.first_due, has_recent_loss }
+    }
+}

@@ -1,0 +1,152 @@
+//! Orders for the queues that run on a Pyramid, which may be this one. HTTP and the commands reach all leaders with them.
+
+use crate::partition::{LiveQueue, QueueKey, QueueMessage};
+use crate::queue::{Acknowledgement, LockOwner};
+use crate::shares::Shares;
+use crate::worker::{ShareWorker, TakeLimits, TakeResults, call};
+use futures::future::join_all;
+use pyralog_access::Caller;
+use pyralog_cluster::{CallServiceId, NodeRequest};
+use pyralog_model::{ApiError, NodeNumber, PartitionId};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+/// How long a queue may take to describe itself, and to follow a change of its group.
+const OBSERVE_TIMEOUT: Duration = Duration::from_millis(500);
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(40);
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum LeaderOrder {
+    /// The reply is `Taken`.
+    Take {
+        group: String,
+        ids: Vec<PartitionId>,
+        owner: LockOwner,
+        limits: TakeLimits,
+    },
+    /// The reply comes when one of the partitions may have a record, or after this time.
+    Wait {
+        group: String,
+        ids: Vec<PartitionId>,
+        time: Duration,
+    },
+    Acknowledge(QueueKey, Vec<(LockOwner, Acknowledgement)>),
+    /// The reply is `Retried`.
+    Retry(QueueKey),
+    /// Starts a queue, so that it writes its dead letters.
+    Start(QueueKey),
+    /// Lets the running queues of a group read its settings again, and notice a reset.
+    Refresh(String),
+    /// The reply is `Observed`, with the running queues of these groups.
+    Observe(Vec<String>),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum LeaderReply {
+    Done,
+    Taken(TakeResults),
+    Retried(u64),
+    Observed(Vec<(QueueKey, LiveQueue)>),
+}
+
+impl NodeRequest for LeaderOrder {
+    const SERVICE: CallServiceId = CallServiceId::ShareQueues;
+    type Response = Result<LeaderReply, ApiError>;
+}
+
+impl Shares {
+    pub(crate) fn leader_of(&self, id: PartitionId) -> Result<NodeNumber, ApiError> {
+        let leader = self.shen.view().partition_copies(id).and_then(|it| it.leader);
+        leader.ok_or_else(|| ApiError::unavailable("the partition"))
+    }
+
+    /// Sends an order to the leader of a partition.
+    pub(crate) async fn ask_leader(
+        &self,
+        id: PartitionId,
+        order: LeaderOrder,
+    ) -> Result<LeaderReply, ApiError> {
+        match self.leader_of(id)? {
+            node if node == self.shen.view().node() => self.carry_out(order).await,
+            node => self.shen.ask_leader(id, node, order).await?,
+        }
+    }
+
+    /// The replies of the Pyramids that answer in time.
+    pub(crate) async fn ask_all(&self, order: LeaderOrder) -> Vec<LeaderReply> {
+        let limit = OBSERVE_TIMEOUT
+            + if let LeaderOrder::Refresh(_) = order { REFRESH_TIMEOUT } else { OBSERVE_TIMEOUT };
+        let (here, mut nodes) = (self.shen.view().node(), self.shen.view().pyramids_up());
+        nodes.insert(here);
+        let ask = async |node| match node == here {
+            true => self.carry_out(order.clone()).await,
+            false => self.shen.ask(node, order.clone()).await?,
+        };
+        join_all(nodes.into_iter().map(|node| timeout(limit, ask(node))))
+            .await
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect()
+    }
+
+    /// A failure is left to the next call.
+    pub(crate) async fn wake_queues(self, queues: Vec<(String, String, u32)>) {
+        let start = |(group, log, partition): (String, String, u32)| {
+            let id = PartitionId::new(self.shen.view().log(&log)?.number.0, partition);
+            Some(self.ask_leader(id, LeaderOrder::Start(QueueKey { group, id })))
+        };
+        join_all(queues.into_iter().filter_map(start)).await;
+    }
+
+    /// The node that the client has reached has checked the rights.
+    pub(crate) async fn carry_out(&self, order: LeaderOrder) -> Result<LeaderReply, ApiError> {
+        let after = |time| Instant::now() + time;
+        match order {
+            LeaderOrder::Take { group, ids, owner, limits } => {
+                return Ok(LeaderReply::Taken(
+                    ShareWorker::new(self, &group, owner).take(&Caller::node(), &ids, limits).await,
+                ));
+            }
+            LeaderOrder::Wait { group, ids, time } => {
+                _ = ShareWorker::new(self, &group, LockOwner(0)).wait(&ids, after(time)).await
+            }
+            LeaderOrder::Acknowledge(key, all) => self.acknowledge(&key, all).await?,
+            LeaderOrder::Retry(key) => {
+                return call(&self.open_queue(&key)?, after(RETRY_TIMEOUT), QueueMessage::Retry)
+                    .await
+                    .map(LeaderReply::Retried);
+            }
+            LeaderOrder::Start(key) => _ = self.open_queue(&key)?,
+            LeaderOrder::Refresh(group) => {
+                let running = self.queues.find_all(|key| key.group == group);
+                join_all(
+                    running
+                        .iter()
+                        .map(|(_, it)| call(it, after(REFRESH_TIMEOUT), QueueMessage::Refresh)),
+                )
+                .await;
+            }
+            LeaderOrder::Observe(mut groups) => {
+                groups.sort();
+                let observe = |(key, mailbox)| async move {
+                    Some((
+                        key,
+                        call(&mailbox, after(OBSERVE_TIMEOUT), QueueMessage::Observe).await.ok()?,
+                    ))
+                };
+                let running = self.queues.find_all(|key| groups.binary_search(&key.group).is_ok());
+                return Ok(LeaderReply::Observed(
+                    join_all(running.into_iter().map(observe))
+                        .await
+                        .into_iter()
+                        .flatten()
+                        .collect(),
+                ));
+            }
+        }
+        Ok(LeaderReply::Done)
+    }
+}

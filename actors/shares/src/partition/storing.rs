@@ -1,0 +1,185 @@
+//! Loads the state of a queue from its shard, and writes it there. A write is repeated until the shard takes or fences it.
+
+use super::{Activity, Event, QueueKey, Reply, RunningQueue};
+use crate::queue::Queue;
+use crate::queue::stored::QueueState;
+use crate::settings::ShareSettings;
+use crate::shard::orders::{GroupOrder, QueueOrder, ShardReply};
+use crate::shard::queues::KEYS_PER_MESSAGE;
+use crate::shard::records::WritePosition;
+use crate::shares::{Shares, unexpected_reply};
+use pyralog_model::{ApiError, ErrorCode, PartitionId};
+use std::collections::VecDeque;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A queue also hears of each change of its group. This covers a lost notice.
+const CHECK_INTERVAL: Duration = Duration::from_secs(15);
+const FULL_SHARD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+type WaitingReplies = Vec<(Reply<u64>, u64)>;
+
+pub(super) struct StateWrites {
+    pub(super) activity: Activity,
+    pub(super) is_shard_full: bool,
+    /// The position after the last order that was made.
+    position: WritePosition,
+    /// The orders of the current round, and the replies that follow them.
+    orders: VecDeque<QueueOrder>,
+    replies: WaitingReplies,
+    next_replies: WaitingReplies,
+    check_at: Instant,
+}
+
+impl StateWrites {
+    pub(super) fn reply_after_next(&mut self, reply: Reply<u64>, value: u64) {
+        self.next_replies.push((reply, value));
+    }
+
+    pub(super) fn reply_after_check(&mut self, reply: Reply<u64>) {
+        self.next_replies.retain(|(reply, _)| !reply.is_closed());
+        self.reply_after_next(reply, 0);
+        self.check_at = Instant::now();
+    }
+}
+
+impl RunningQueue {
+    pub(super) async fn load(shares: &Shares, key: &QueueKey) -> Result<RunningQueue, ApiError> {
+        let (records, id) = (shares.shen.records(), key.id);
+        let log_name = shares.shen.view().log_by_number(id.log)?.name.to_string();
+        let ask = |order| shares.order(&key.group, queue_order(&log_name, id, order));
+        // A deposed leader must neither fence its successor nor write.
+        records.confirm_leadership(id).await?;
+        let loaded = ask(QueueOrder::Load { writer: shares.entropy.next_u64() | 1 }).await?;
+        let ShardReply::Loaded { group, position, state } = loaded else {
+            return Err(unexpected_reply());
+        };
+        records.confirm_leadership(id).await?;
+        let watermarks = records.watermarks(id)?;
+        let end = unchanged_end(shares, id, &state).await?;
+        let mut queue = Queue::load(ShareSettings::parse(&group.settings)?, &state, end);
+        let mut from = Some(0);
+        while let Some(offset) = from {
+            let ShardReply::Parked(keys) =
+                ask(QueueOrder::ListParked { position, from: offset }).await?
+            else {
+                return Err(unexpected_reply());
+            };
+            from = keys.last().filter(|_| keys.len() == KEYS_PER_MESSAGE).map(|(last, _)| last + 1);
+            keys.into_iter().for_each(|(offset, parked)| queue.load_parked(offset, parked));
+        }
+        let writes = StateWrites {
+            activity: Activity::default(),
+            is_shard_full: false,
+            position,
+            orders: VecDeque::new(),
+            replies: Vec::new(),
+            next_replies: Vec::new(),
+            check_at: Instant::now() + CHECK_INTERVAL,
+        };
+        Ok(RunningQueue {
+            shares: shares.clone(),
+            key: key.clone(),
+            log_name,
+            group,
+            queue,
+            loaded_epoch: watermarks.epoch,
+            watermarks,
+            events: Default::default(),
+            writes,
+            takes: Default::default(),
+            waiters: Default::default(),
+            letters: Activity::default(),
+            memory: shares.memory.share(),
+            used_at: Instant::now(),
+        })
+    }
+
+    pub(super) fn start_write(&mut self) {
+        if !self.writes.activity.may_start() {
+            return;
+        } else if self.writes.orders.is_empty() {
+            self.begin_round();
+        }
+        if let Some(order) = self.writes.orders.front() {
+            let (shares, group) = (self.shares.clone(), self.key.group.clone());
+            let order = queue_order(&self.log_name, self.key.id, order.clone());
+            self.events
+                .push(Box::pin(async move { Event::Stored(shares.order(&group, order).await) }));
+            self.writes.activity.is_running = true;
+        }
+    }
+
+    fn begin_round(&mut self) {
+        let writes = &mut self.writes;
+        if self.queue.is_changed() {
+            let (changes, state) = self.queue.begin_write(self.key.id.log, self.watermarks.epoch);
+            let (whole, rest) =
+                changes.split_at(changes.len() / KEYS_PER_MESSAGE * KEYS_PER_MESSAGE);
+            for (changes, state) in
+                whole.chunks(KEYS_PER_MESSAGE).map(|it| (it, None)).chain([(rest, Some(state))])
+            {
+                writes.position.sequence += 1;
+                writes.orders.push_back(QueueOrder::Write {
+                    position: writes.position,
+                    changes: changes.to_vec(),
+                    state,
+                });
+            }
+        }
+        if writes.check_at <= Instant::now()
+            || writes.orders.is_empty() && !writes.next_replies.is_empty()
+        {
+            writes.check_at = Instant::now() + CHECK_INTERVAL;
+            writes.orders.push_back(QueueOrder::Check(writes.position));
+        }
+        writes.replies = std::mem::take(&mut writes.next_replies);
+    }
+
+    /// # Errors
+    /// `fenced`: the queue must be loaded again. The waiting callers then get no reply.
+    pub(super) fn stored(&mut self, result: Result<ShardReply, ApiError>) -> Result<(), ApiError> {
+        let writes = &mut self.writes;
+        if let Err(error) = &result
+            && matches!(error.code, ErrorCode::Fenced | ErrorCode::GroupNotFound)
+        {
+            return Err(ApiError::new(ErrorCode::Fenced, error.message.clone()));
+        }
+        writes.is_shard_full = match writes.activity.finish(result) {
+            None => return Ok(()),
+            Some(ShardReply::Written { is_memory_full }) => is_memory_full,
+            Some(ShardReply::Current { group, is_memory_full }) => {
+                (self.queue.settings, self.group) = (ShareSettings::parse(&group.settings)?, group);
+                is_memory_full
+            }
+            Some(_) => return Err(unexpected_reply()),
+        };
+        if writes.is_shard_full && self.queue.delayed() > 0 {
+            writes.check_at = writes.check_at.min(Instant::now() + FULL_SHARD_CHECK_INTERVAL);
+        }
+        writes.orders.pop_front();
+        if writes.orders.is_empty() {
+            self.queue.end_write();
+            writes.replies.drain(..).for_each(|(reply, value)| _ = reply.send(Ok(value)));
+        }
+        Ok(())
+    }
+}
+
+fn queue_order(log: &str, id: PartitionId, order: QueueOrder) -> GroupOrder {
+    GroupOrder::Queue { log: log.to_owned(), partition: id.partition.0, order }
+}
+
+/// The offset before which the partition has the records that the state means. A recovery or a restore can give
+/// later offsets to new records, and so can a new log with the same name.
+async fn unchanged_end(
+    shares: &Shares,
+    id: PartitionId,
+    state: &QueueState,
+) -> Result<u64, ApiError> {
+    let end = match state.log == id.log {
+        true => shares.shen.records().epoch_end(id, state.epoch).await?.map(|(_, end)| end),
+        false => shares.shen.view().directory().inherited_end(id, state.log),
+    };
+    Ok(end.unwrap_or_default().0)
+}

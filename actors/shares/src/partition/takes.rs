@@ -1,0 +1,231 @@
+//! Gives records to the takes of workers, in the order of their arrival. A lock begins only when its record is in memory.
+
+use super::reads::{AGAIN_BYTES, Lookup, NEW_BYTES, ReadBatches, undecodable};
+use super::{Activity, Event, Reply, RunningQueue};
+use crate::queue::schedule::Schedule;
+use crate::queue::{LockOwner, Queue, QueueTime};
+use crate::worker::{LockedRange, TakeLimits, TakenRecords};
+use pyralog_model::{ApiError, IndexedBatch};
+use std::collections::VecDeque;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a take that has records waits for further reads.
+const LINGER: Duration = Duration::from_millis(20);
+
+pub(crate) struct TakeOrder {
+    pub(crate) owner: LockOwner,
+    pub(crate) limits: TakeLimits,
+    /// Its worker has records of another partition already.
+    pub(crate) has_records: bool,
+    pub(crate) reply: Reply<TakenRecords>,
+}
+
+struct Take {
+    order: TakeOrder,
+    taken: TakenRecords,
+    deadline: Instant,
+}
+
+#[derive(Default)]
+pub(super) struct Takes {
+    waiting: VecDeque<Take>,
+    pub(super) reading: Activity,
+    /// The last two reads, so that records which return do not displace the new ones.
+    reads: VecDeque<ReadBatches>,
+}
+
+/// The records of one batch that a take has locked.
+#[derive(Default)]
+struct Selection<'a> {
+    batch: Option<&'a IndexedBatch>,
+    positions: Vec<usize>,
+}
+
+/// What `fill` needs to know about the log.
+#[derive(Clone, Copy)]
+struct LogFacts {
+    end: u64,
+    retention_ms: Option<u64>,
+}
+
+impl Takes {
+    pub(super) fn push(&mut self, order: TakeOrder) {
+        let deadline = Instant::now() + order.limits.patience;
+        self.waiting.push_back(Take { order, taken: TakenRecords::default(), deadline });
+    }
+
+    pub(super) fn finish_read(&mut self, result: Result<ReadBatches, ApiError>) {
+        self.reads.extend(self.reading.finish(result));
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        self.waiting
+            .iter()
+            .map(|it| it.deadline)
+            .chain(self.reads.iter().map(|it| it.expires_at))
+            .min()
+    }
+}
+
+impl RunningQueue {
+    /// True if a take would get a record, or would begin a read.
+    pub(super) fn may_have_records(&self) -> bool {
+        let has_unread = self.queue.may_read() && self.queue.next() < self.end();
+        (has_unread || self.queue.offer().is_some())
+            && self.takes.reading.may_start()
+            && self.writes.activity.error().is_none()
+    }
+
+    fn end(&self) -> u64 {
+        self.watermarks.end(self.queue.settings.isolation).0
+    }
+
+    pub(super) fn serve_takes(&mut self, now: QueueTime) {
+        let mut is_blocked = false;
+        for mut take in std::mem::take(&mut self.takes.waiting) {
+            let filled = match is_blocked || take.order.reply.is_closed() {
+                true => Ok(is_blocked),
+                false => self.fill_or_read(now, &mut take),
+            };
+            is_blocked = filled == Ok(true);
+            if is_blocked && Instant::now() < take.deadline && !take.order.reply.is_closed() {
+                self.takes.waiting.push_back(take);
+                continue;
+            }
+            take.taken.lock = self.queue.settings.lock;
+            let result =
+                filled.err().filter(|_| take.taken.ranges.is_empty()).map_or(Ok(take.taken), Err);
+            if let Err(Ok(unsent)) = take.order.reply.send(result) {
+                let offsets = unsent.ranges.iter().flat_map(|range| range.first..=range.last);
+                offsets.for_each(|offset| self.queue.unlock(offset, take.order.owner));
+            }
+        }
+        self.takes.reads.retain(|read| Instant::now() < read.expires_at);
+    }
+
+    /// Returns true if the take waits for a read.
+    fn fill_or_read(&mut self, now: QueueTime, take: &mut Take) -> Result<bool, ApiError> {
+        let retention_ms = self.queue.settings.is_scheduled.then(|| {
+            let cleanup =
+                self.shares.shen.view().log_by_number(self.key.id.log).ok()?.settings.cleanup;
+            cleanup.retention_ms.filter(|_| cleanup.policy.deletes())
+        });
+        let (log, mut selection) = (
+            LogFacts { end: self.end(), retention_ms: retention_ms.flatten() },
+            Selection::default(),
+        );
+        let missing = fill(&mut self.queue, &self.takes.reads, (now, log), take, &mut selection);
+        selection.move_to(&mut take.taken);
+        if !take.taken.ranges.is_empty() {
+            take.deadline = take.deadline.min(Instant::now() + LINGER);
+        }
+        let (next, takes) = (self.queue.next(), &mut self.takes);
+        let Some(from) = missing? else {
+            takes.reading.failure = None;
+            return Ok(false);
+        };
+        if takes.reading.may_start() {
+            takes.reads.retain(|read| read.offsets.contains(&next));
+            takes.reads.truncate(1);
+            let bytes_max = if from == next { NEW_BYTES } else { AGAIN_BYTES };
+            let read = ReadBatches::read(
+                self.shares.clone(),
+                self.key.id,
+                from,
+                bytes_max,
+                self.queue.settings.isolation,
+            );
+            self.events.push(Box::pin(async { Event::Read(read.await) }));
+            takes.reading.is_running = true;
+        }
+        takes
+            .reading
+            .error()
+            .filter(|_| !takes.reading.is_running)
+            .map_or(Ok(true), |error| Err(error.clone()))
+    }
+}
+
+/// Locks records for a take. Returns the offset that must be read before it can get more.
+fn fill<'a>(
+    queue: &mut Queue,
+    reads: &'a VecDeque<ReadBatches>,
+    (now, log): (QueueTime, LogFacts),
+    Take { order, taken, .. }: &mut Take,
+    selection: &mut Selection<'a>,
+) -> Result<Option<u64>, ApiError> {
+    let look_up = |offset| reads.iter().find_map(|read| read.look_up(offset));
+    while taken.records < order.limits.records_max && !taken.is_alone {
+        let has_records = order.has_records || taken.records > 0;
+        let Some(offer) = queue.offer() else {
+            let next = queue.next();
+            if next >= log.end || !queue.may_read() {
+                break;
+            }
+            match look_up(next) {
+                None => return Ok(Some(next)),
+                Some(Lookup::AbsentUntil(end)) => queue.skip_to(end),
+                Some(Lookup::Record(..)) if !queue.settings.is_scheduled => {
+                    queue.add(now, next, Schedule::Now)
+                }
+                Some(Lookup::Record(batch, position)) => {
+                    let record =
+                        batch.record(position).map_err(|error| undecodable(next, error))?;
+                    queue.add(
+                        now,
+                        next,
+                        Schedule::of(&record, now.wall.earliest.0, log.retention_ms),
+                    );
+                }
+            }
+            continue;
+        };
+        // Clients expect ascending offsets.
+        if offer.is_alone && has_records
+            || taken.ranges.last().is_some_and(|it| offer.offset <= it.last)
+        {
+            break;
+        }
+        match look_up(offer.offset) {
+            None => return Ok(Some(offer.offset)),
+            Some(Lookup::AbsentUntil(end)) => queue.remove_absent(now, offer.offset..end),
+            Some(Lookup::Record(batch, position)) => {
+                let bytes = taken.bytes + batch.record_bytes(position);
+                if has_records && bytes > order.limits.bytes_max {
+                    break;
+                }
+                let attempt = queue.lock(now, offer.offset, order.owner);
+                match taken.ranges.last_mut() {
+                    Some(range) if (range.last + 1, range.attempt) == (offer.offset, attempt) => {
+                        range.last += 1
+                    }
+                    _ => taken.ranges.push(LockedRange {
+                        first: offer.offset,
+                        last: offer.offset,
+                        attempt,
+                    }),
+                }
+                (taken.records, taken.bytes, taken.is_alone) =
+                    (taken.records + 1, bytes, offer.is_alone);
+                selection.add(batch, position, taken);
+            }
+        }
+    }
+    Ok(None)
+}
+
+impl<'a> Selection<'a> {
+    fn add(&mut self, batch: &'a IndexedBatch, position: usize, taken: &mut TakenRecords) {
+        if self.batch.is_none_or(|it| !std::ptr::eq(it, batch)) {
+            self.move_to(taken);
+            self.batch = Some(batch);
+        }
+        self.positions.push(position);
+    }
+
+    fn move_to(&mut self, taken: &mut TakenRecords) {
+        taken.batches.extend(self.batch.take().map(|batch| batch.cut(&self.positions)));
+        self.positions.clear();
+    }
+}

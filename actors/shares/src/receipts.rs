@@ -1,0 +1,243 @@
+//! Workers without a connection of their own, as over HTTP. Any node serves them, and a *receipt* names each lock.
+//!
+//! ```text
+//!   log number . partition . offset . nonce, in hexadecimal
+//! ```
+//!
+//! The owner of the lock is a hash of the nonce and the user. So a receipt is useless for another user and for a later lock.
+
+use crate::leaders::{LeaderOrder, LeaderReply};
+use crate::partition::QueueKey;
+use crate::queue::{Acknowledgement, LockOutcome, LockOwner};
+use crate::session::ShareSession;
+use crate::shares::unexpected_reply;
+use crate::worker::{TakeLimits, TakeResults, TakenRecords};
+use futures::future::{join_all, select_all};
+use pyralog_model::{ApiError, ErrorCode, NodeNumber, Operation, PartitionId, ResourceType};
+use pyralog_shen::LogMetadata;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use twox_hash::XxHash3_64;
+
+/// How long a take waits for a read, and how long it repeats its attempts during a failover.
+const READ_PATIENCE: Duration = Duration::from_secs(2);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// A waiting take looks at its rights and at the leaders after this time.
+const WAIT_STEP: Duration = Duration::from_secs(1);
+
+/// The records of one take.
+#[derive(Debug, Default)]
+pub struct ReceiptBatch {
+    /// The locked records of each partition.
+    pub partitions: Vec<(PartitionId, TakenRecords)>,
+    nonce: u64,
+}
+
+/// The receipts that were not acknowledged.
+#[derive(Debug)]
+pub struct FailedReceipts {
+    /// Their positions in the request.
+    pub positions: Vec<usize>,
+    /// The first error.
+    pub error: ApiError,
+}
+
+impl ReceiptBatch {
+    /// The receipt of one of its records.
+    pub fn receipt(&self, id: PartitionId, offset: u64) -> String {
+        format!("{}.{}.{offset}.{:016x}", id.log.0, id.partition.0, self.nonce)
+    }
+}
+
+impl ShareSession {
+    /// Locks records of a log. It waits up to `wait` for the first one.
+    ///
+    /// # Errors
+    /// The group or the log is missing, or no partition answers.
+    pub async fn take(
+        &self,
+        group: &str,
+        log: &str,
+        records_max: usize,
+        bytes_max: usize,
+        wait: Duration,
+    ) -> Result<ReceiptBatch, ApiError> {
+        let (start, nonce, mut has_subscribed) =
+            (Instant::now(), self.shares.entropy.next_u64(), false);
+        let limits = TakeLimits { records_max, bytes_max, patience: READ_PATIENCE };
+        loop {
+            self.check_group(Operation::Read, group)?;
+            let metadata = self.readable_log(log)?;
+            let (leaders, leaderless) = self.partitions_by_leader(&metadata);
+            let (mut batch, mut errors) =
+                (ReceiptBatch { partitions: Vec::new(), nonce }, leaderless);
+            for (id, result) in self.take_once(group, &leaders, self.owner(nonce), limits).await {
+                match result {
+                    Ok(taken) => batch.partitions.push((id, taken)),
+                    Err(error) => errors.push(error),
+                }
+            }
+            let is_missing = |it: &ApiError| {
+                matches!(it.code, ErrorCode::GroupNotFound | ErrorCode::LogNotFound)
+            };
+            let is_failover = |it: &ApiError| {
+                is_missing(it) || matches!(it.code, ErrorCode::Unavailable | ErrorCode::Elsewhere)
+            };
+            let remaining = wait.saturating_sub(start.elapsed());
+            if !batch.partitions.is_empty() {
+                return Ok(batch);
+            } else if errors.iter().any(is_missing) && !std::mem::replace(&mut has_subscribed, true)
+            {
+                self.shares.subscribe(group, log).await?;
+            } else if !remaining.is_zero() && errors.len() < metadata.partitions as usize {
+                self.wait(
+                    group,
+                    leaders,
+                    remaining.min(if errors.is_empty() { WAIT_STEP } else { RETRY_PAUSE }),
+                )
+                .await;
+            } else if errors.is_empty() {
+                return Ok(batch);
+            } else if errors.iter().all(is_failover) && start.elapsed() < FAILOVER_TIMEOUT {
+                sleep(RETRY_PAUSE).await;
+            } else {
+                // An empty answer would say that the queue has no work.
+                return Err(without_redirect(errors.swap_remove(0)));
+            }
+        }
+    }
+
+    /// Ends or renews locks. Returns when that is durable.
+    ///
+    /// # Errors
+    /// A receipt is malformed or repeated, or the caller lacks a right. Nothing has changed then.
+    pub async fn acknowledge(
+        &self,
+        group: &str,
+        receipts: &[String],
+        outcome: LockOutcome,
+    ) -> Result<Option<FailedReceipts>, ApiError> {
+        self.check_group(Operation::Read, group)?;
+        let mut partitions: BTreeMap<PartitionId, BTreeMap<u64, (usize, LockOwner)>> =
+            BTreeMap::new();
+        for (position, receipt) in receipts.iter().enumerate() {
+            let invalid = |cause| {
+                ApiError::new(
+                    ErrorCode::RequestInvalid,
+                    format!("receipt {} {cause}", position + 1),
+                )
+            };
+            let (id, offset, nonce) =
+                parse(receipt).ok_or_else(|| invalid("is none that a take has returned"))?;
+            if partitions
+                .entry(id)
+                .or_default()
+                .insert(offset, (position, self.owner(nonce)))
+                .is_some()
+            {
+                return Err(invalid("names the same record as an earlier one"));
+            }
+        }
+        for id in partitions.keys() {
+            let log = self.shares.shen.view().log_by_number(id.log)?;
+            self.caller.check(Operation::Read, ResourceType::Log, log.name.as_str())?;
+        }
+        let send = partitions.iter().map(|(id, locks)| {
+            let all = locks.iter().map(|(offset, (_, owner))| {
+                (*owner, Acknowledgement { offsets: *offset..=*offset, outcome })
+            });
+            self.shares.ask_leader(
+                *id,
+                LeaderOrder::Acknowledge(
+                    QueueKey { group: group.to_owned(), id: *id },
+                    all.collect(),
+                ),
+            )
+        });
+        let mut failed: Option<FailedReceipts> = None;
+        for (locks, result) in partitions.values().zip(join_all(send).await) {
+            if let Err(error) = result {
+                let failed = failed.get_or_insert(FailedReceipts {
+                    positions: Vec::new(),
+                    error: without_redirect(error),
+                });
+                failed.positions.extend(locks.values().map(|(position, _)| position));
+            }
+        }
+        Ok(failed)
+    }
+
+    fn owner(&self, nonce: u64) -> LockOwner {
+        LockOwner(XxHash3_64::oneshot_with_seed(nonce, self.caller.principal().as_bytes()))
+    }
+
+    /// The partitions of each leader, beginning at a random one; and an error for each partition without a leader.
+    fn partitions_by_leader(&self, log: &LogMetadata) -> (Vec<Vec<PartitionId>>, Vec<ApiError>) {
+        let (mut by_node, mut errors) = (BTreeMap::<NodeNumber, Vec<_>>::new(), Vec::new());
+        for id in log.partition_ids() {
+            match self.shares.leader_of(id) {
+                Ok(node) => by_node.entry(node).or_default().push(id),
+                Err(error) => errors.push(error),
+            }
+        }
+        let mut leaders = Vec::from_iter(by_node.into_values());
+        let first = self.shares.entropy.next_u64() as usize % leaders.len().max(1);
+        leaders.rotate_left(first);
+        (leaders, errors)
+    }
+
+    /// Asks one leader after the other, until one has records.
+    async fn take_once(
+        &self,
+        group: &str,
+        leaders: &[Vec<PartitionId>],
+        owner: LockOwner,
+        limits: TakeLimits,
+    ) -> TakeResults {
+        let mut results = TakeResults::new();
+        for ids in leaders {
+            let order =
+                LeaderOrder::Take { group: group.to_owned(), ids: ids.clone(), owner, limits };
+            match self.shares.ask_leader(ids[0], order).await {
+                Ok(LeaderReply::Taken(taken)) => results.extend(taken),
+                other => {
+                    let error = other.err().unwrap_or_else(unexpected_reply);
+                    results.extend(ids.iter().map(|id| (*id, Err(error.clone()))));
+                }
+            }
+            if results.iter().any(|(_, result)| result.is_ok()) {
+                break;
+            }
+        }
+        results
+    }
+
+    async fn wait(&self, group: &str, leaders: Vec<Vec<PartitionId>>, time: Duration) {
+        let waits = leaders.into_iter().map(|ids| {
+            Box::pin(async move {
+                if self
+                    .shares
+                    .ask_leader(ids[0], LeaderOrder::Wait { group: group.to_owned(), ids, time })
+                    .await
+                    .is_err()
+                {
+                    sleep(time.min(RETRY_PAUSE)).await;
+                }
+            })
+        });
+        select_all(waits).await;
+    }
+}
+
+fn parse(receipt: &str) -> Option<(PartitionId, u64, u64)> {
+    let [log, partition, offset, nonce] = Vec::from_iter(receipt.splitn(4, '.')).try_into().ok()?;
+    let id = PartitionId::new(log.parse().ok()?, partition.parse().ok()?);
+    Some((id, offset.parse().ok()?, u64::from_str_radix(nonce, 16).ok()?))
+}
+
+/// This worker can ask any node, so it needs no other address.
+fn without_redirect(error: ApiError) -> ApiError {
+    if error.code == ErrorCode::Elsewhere { ApiError::unavailable("the partition") } else { error }
+}

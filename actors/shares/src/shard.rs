@@ -1,0 +1,184 @@
+//! The actor for one partition of `__share_group_state`. It works while this node leads that partition.
+//!
+//! It takes all waiting orders, appends their records together, and replies after the commit. After an unknown outcome
+//! it replays the log.
+
+pub(crate) mod members;
+pub(crate) mod orders;
+pub(crate) mod queues;
+pub(crate) mod records;
+mod replay;
+pub(crate) mod state;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use crate::memory::MemoryShare;
+use crate::shares::Shares;
+use orders::{ShardOrder, ShardReply};
+use pyralog_behaviour::Vitals;
+use pyralog_model::{ApiError, BatchBuilder, Offset};
+use pyralog_shen::{FencedAppendError, LedPartition};
+use records::StateRecord;
+use replay::ShardReplay;
+use state::ShardState;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
+
+const BATCH_BYTES: usize = 1 << 20;
+const ORDERS_PER_COMMIT: usize = 1_024;
+const TICK: Duration = Duration::from_secs(1);
+/// How often the shard starts the actors of queues with dying records. These need no worker.
+const LETTER_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const SETTLE_PAUSE: Duration = Duration::from_millis(10);
+
+pub(crate) type ShardMessage = (ShardOrder, oneshot::Sender<Result<ShardReply, ApiError>>);
+
+struct RunningShard<'a> {
+    shares: &'a Shares,
+    log: &'a LedPartition,
+    state: ShardState,
+    memory: MemoryShare,
+    /// Why the log has refused the unsaved records.
+    refusal: Option<ApiError>,
+}
+
+/// Runs until the actor is stopped.
+pub(crate) async fn run(
+    shares: &Shares,
+    number: u32,
+    mailbox: &mut mpsc::Receiver<ShardMessage>,
+    vitals: &Vitals,
+) {
+    loop {
+        vitals.set_state("idle");
+        let log = tokio::select! {
+            biased;
+            log = shares.log.wait_until_led(number) => log,
+            () = refuse_all(mailbox, ApiError::unavailable("the shard of the share group")) => return,
+        };
+        vitals.set_state("loading");
+        let error = tokio::select! {
+            Err(error) = serve(shares, &log, mailbox, vitals) => error,
+            () = log.leadership().ended() => continue,
+        };
+        vitals.set_last_error(&error.message);
+        tokio::select! {
+            () = sleep(TICK) => {}
+            () = refuse_all(mailbox, error) => return,
+        }
+    }
+}
+
+async fn refuse_all(mailbox: &mut mpsc::Receiver<ShardMessage>, error: ApiError) {
+    while let Some((_, reply)) = mailbox.recv().await {
+        let _ = reply.send(Err(error.clone()));
+    }
+}
+
+async fn serve(
+    shares: &Shares,
+    log: &LedPartition,
+    mailbox: &mut mpsc::Receiver<ShardMessage>,
+    vitals: &Vitals,
+) -> Result<(), ApiError> {
+    let state = load(shares, log).await?;
+    let mut shard =
+        RunningShard { shares, log, state, memory: shares.memory.share(), refusal: None };
+    let (mut tick_at, mut letters_at) = (Instant::now(), Instant::now());
+    let (mut orders, mut wake_ups) = (Vec::new(), JoinSet::new());
+    vitals.set_state("running");
+    loop {
+        tokio::select! {
+            _ = mailbox.recv_many(&mut orders, ORDERS_PER_COMMIT) => vitals.handled(),
+            () = sleep_until(tick_at) => {}
+        }
+        if tick_at <= Instant::now() {
+            tick_at = Instant::now() + TICK;
+            shard.tick();
+            vitals.set_detail("groups", shard.state.groups.len().to_string());
+        }
+        shard.handle(std::mem::take(&mut orders)).await?;
+        if letters_at <= Instant::now() {
+            letters_at = Instant::now() + LETTER_CHECK_INTERVAL;
+            wake_ups.shutdown().await;
+            wake_ups.spawn(shares.clone().wake_queues(shard.state.queues_with_letters()));
+        }
+    }
+}
+
+async fn load(shares: &Shares, log: &LedPartition) -> Result<ShardState, ApiError> {
+    // An append of the previous run may still be under way.
+    while shares.shen.records().settled_end(log.leadership())? != Some(log.watermarks()?.high) {
+        sleep(SETTLE_PAUSE).await;
+    }
+    let mut replay = ShardReplay::default();
+    log.replay(Offset::ZERO, |it| {
+        replay.apply(it.record.key.as_deref().unwrap_or_default(), it.record.value.as_deref())
+    })
+    .await?;
+    replay.finish(shares.now())
+}
+
+impl RunningShard<'_> {
+    fn tick(&mut self) {
+        self.state.tick(self.shares.now());
+        if self.refusal.is_none() {
+            self.state.sweep();
+        }
+    }
+
+    async fn handle(&mut self, orders: Vec<ShardMessage>) -> Result<(), ApiError> {
+        let (view, now) = (self.shares.shen.view(), self.shares.now());
+        self.memory.set(self.state.bytes());
+        self.state.is_memory_full = self.memory.is_full();
+        let mut replies = Vec::with_capacity(orders.len());
+        for (order, reply) in orders.into_iter().filter(|(_, reply)| !reply.is_closed()) {
+            let needs_commit = order.needs_commit();
+            let result = match self.refusal.as_ref().filter(|_| needs_commit) {
+                Some(refusal) => Err(refusal.clone()),
+                None => self.state.handle(now, order, &|name| {
+                    view.log(name).map(|it| (it.topic_id, it.partitions))
+                }),
+            };
+            replies.push((reply, result, needs_commit));
+        }
+        let has_records = !self.state.unsaved.is_empty();
+        self.save().await?;
+        // A commit proves the leadership.
+        let confirmed = match has_records && self.refusal.is_none() || replies.is_empty() {
+            true => Ok(()),
+            false => self.log.confirm().await,
+        };
+        for (reply, result, needs_commit) in replies {
+            let refusal = self.refusal.clone().filter(|_| needs_commit);
+            let _ = reply.send(confirmed.clone().and(refusal.map_or(result, Err)));
+        }
+        Ok(())
+    }
+
+    /// Refused records stay unsaved, and the next round tries again.
+    async fn save(&mut self) -> Result<(), ApiError> {
+        self.refusal = None;
+        while !self.state.unsaved.is_empty() {
+            let (mut batch, now_ms) = (BatchBuilder::new(), self.shares.clock.wall().0);
+            for StateRecord { key, value } in &self.state.unsaved {
+                batch.push(now_ms, Some(key), value.as_deref(), &[]);
+                if batch.bytes() >= BATCH_BYTES {
+                    break;
+                }
+            }
+            let count = batch.records();
+            match self.log.append(Vec::from_iter(batch.finish())).await {
+                Ok(_) => _ = self.state.unsaved.drain(..count),
+                Err(FencedAppendError::Unknown(error)) => return Err(error),
+                Err(FencedAppendError::Refused(error)) => {
+                    self.refusal = Some(error);
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+}

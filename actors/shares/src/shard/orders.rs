@@ -1,0 +1,144 @@
+//! The requests to a shard, and its replies. Each request can be repeated.
+
+use super::members::{ShareHeartbeat, ShareHeartbeatResult};
+use super::records::{StoredShareGroup, WritePosition};
+use crate::admin::SettingChanges;
+use crate::queue::stored::{Parked, ParkedChanges, QueueCounts, QueueState};
+use pyralog_access::StoredCaller;
+use pyralog_api::ShareMember;
+use pyralog_cluster::{CallServiceId, NodeRequest};
+use pyralog_model::{ApiError, LogNumber};
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct ShardRequest {
+    pub(crate) shard: u32,
+    pub(crate) order: ShardOrder,
+}
+
+impl NodeRequest for ShardRequest {
+    const SERVICE: CallServiceId = CallServiceId::ShareShards;
+    type Response = Result<ShardReply, ApiError>;
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum ShardOrder {
+    /// The reply is `Groups`, with all groups that exist.
+    List {
+        with_queues: bool,
+    },
+    Group(String, GroupOrder),
+}
+
+/// The reply is `Done`, unless an order names another one.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum GroupOrder {
+    /// The reply is `Groups`, with one group that need not exist.
+    Describe {
+        with_queues: bool,
+    },
+    /// With settings, an existing group must have the same ones.
+    Create(Option<(SettingChanges, StoredCaller)>),
+    Configure {
+        changes: SettingChanges,
+        author: StoredCaller,
+        is_trial: bool,
+    },
+    Delete {
+        keeps_settings: bool,
+    },
+    /// Has no effect if the group reads the log already. A partition without a start begins at offset 0.
+    Subscribe {
+        log: String,
+        starts: Vec<(u32, QueueState)>,
+    },
+    Reset {
+        log: String,
+        starts: Vec<(u32, QueueState)>,
+    },
+    Unsubscribe {
+        log: String,
+    },
+    /// The reply is `Heartbeat`.
+    Heartbeat(ShareHeartbeat),
+    Queue {
+        log: String,
+        partition: u32,
+        order: QueueOrder,
+    },
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum QueueOrder {
+    /// Fences all other writers. The reply is `Loaded`.
+    Load { writer: u64 },
+    /// The reply is `Parked`, with the next keys from this offset on.
+    ListParked { position: WritePosition, from: u64 },
+    /// The reply is `Current`.
+    Check(WritePosition),
+    /// The position is the one after the last write. The reply is `Written`.
+    Write { position: WritePosition, changes: ParkedChanges, state: Option<QueueState> },
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) enum ShardReply {
+    Done,
+    Groups(Vec<GroupReport>),
+    /// The member reads these logs too, as soon as their starts are stored.
+    Heartbeat {
+        result: ShareHeartbeatResult,
+        lacks_starts: Vec<String>,
+    },
+    Loaded {
+        group: StoredShareGroup,
+        position: WritePosition,
+        state: QueueState,
+    },
+    Parked(Vec<(u64, Parked)>),
+    Current {
+        group: StoredShareGroup,
+        is_memory_full: bool,
+    },
+    Written {
+        is_memory_full: bool,
+    },
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct GroupReport {
+    pub(crate) name: String,
+    pub(crate) stored: StoredShareGroup,
+    pub(crate) members: Vec<ShareMember>,
+    pub(crate) logs: Vec<String>,
+    pub(crate) queues: Vec<QueueReport>,
+}
+
+/// The stored state of a queue in numbers.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct QueueReport {
+    pub(crate) log: String,
+    pub(crate) partition: u32,
+    pub(crate) log_number: LogNumber,
+    pub(crate) next: u64,
+    /// The first offset that is neither finished nor dead.
+    pub(crate) start: u64,
+    /// The same, without the delayed records.
+    pub(crate) first_due: u64,
+    /// The records before `next` that are available or locked.
+    pub(crate) due: u64,
+    pub(crate) delayed: u64,
+    pub(crate) dying: u64,
+    pub(crate) dead: u64,
+    pub(crate) counts: QueueCounts,
+}
+
+impl ShardOrder {
+    /// True if the reply must not precede the order's records. The others also work while the log takes no writes.
+    pub(crate) fn needs_commit(&self) -> bool {
+        match self {
+            ShardOrder::Group(_, GroupOrder::Describe { .. } | GroupOrder::Heartbeat(_)) => false,
+            ShardOrder::Group(..) => true,
+            ShardOrder::List { .. } => false,
+        }
+    }
+}

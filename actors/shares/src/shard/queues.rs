@@ -1,0 +1,236 @@
+//! The stored queues of a shard: their loads, their fenced writes, and their parked records.
+
+use super::orders::{QueueOrder, QueueReport, ShardReply};
+use super::records::{QueueGeneration, StateKey, StateRecord, StoredQueue, WritePosition};
+use super::state::{ShardState, does_not_read};
+use crate::queue::QueueTime;
+use crate::queue::stored::{Parked, QueueState};
+use pyralog_bugs::ClusterBug;
+use pyralog_model::{ApiError, ErrorCode};
+use std::collections::BTreeMap;
+
+/// The most parked records in one reply or write.
+pub(crate) const KEYS_PER_MESSAGE: usize = 50_000;
+/// The memory of a key in a B-tree that grows at its end, whose nodes are half full.
+const KEY_BYTES: usize = 34;
+
+/// The queues of a group in one log, by partition.
+pub(super) type LogQueues = BTreeMap<u32, StoredQueue>;
+
+/// The parked records of all queues.
+#[derive(Debug, Default)]
+pub(super) struct ParkedKeys {
+    pub(super) by_generation: BTreeMap<QueueGeneration, BTreeMap<u64, Parked>>,
+    /// The generations without a queue. Their keys are deleted in the background.
+    abandoned: Vec<QueueGeneration>,
+    pub(super) last_generation: QueueGeneration,
+}
+
+impl ParkedKeys {
+    pub(super) fn set(&mut self, generation: QueueGeneration, offset: u64, parked: Option<Parked>) {
+        let keys = self.by_generation.entry(generation).or_default();
+        match parked {
+            Some(parked) => keys.insert(offset, parked),
+            None => keys.remove(&offset),
+        };
+        if keys.is_empty() {
+            self.by_generation.remove(&generation);
+        }
+    }
+
+    pub(super) fn abandon(&mut self, generation: QueueGeneration) {
+        self.abandoned.extend(self.by_generation.contains_key(&generation).then_some(generation));
+    }
+
+    fn of(&self, generation: QueueGeneration, from: u64) -> impl Iterator<Item = (u64, Parked)> {
+        self.by_generation
+            .get(&generation)
+            .into_iter()
+            .flat_map(move |keys| keys.range(from..))
+            .map(|(offset, it)| (*offset, *it))
+    }
+
+    pub(super) fn report(
+        &self,
+        now: QueueTime,
+        log: &str,
+        partition: u32,
+        queue: &StoredQueue,
+    ) -> QueueReport {
+        let QueueState { log: log_number, next, ref unfinished, counts, .. } = queue.state;
+        let mut report = QueueReport {
+            log: log.to_owned(),
+            partition,
+            log_number,
+            next,
+            start: next,
+            first_due: next,
+            counts,
+            ..Default::default()
+        };
+        for run in unfinished {
+            report.start = report.start.min(run.start);
+            match run.death {
+                Some(_) => report.dying += u64::from(run.length),
+                None => {
+                    (report.due, report.first_due) =
+                        (report.due + u64::from(run.length), report.first_due.min(run.start))
+                }
+            }
+        }
+        let is_dying = |offset: u64| {
+            let run = unfinished.get(unfinished.partition_point(|run| run.offsets().end <= offset));
+            run.is_some_and(|run| run.start <= offset)
+        };
+        for (offset, parked) in
+            self.of(queue.generation, 0).filter(|(offset, _)| !is_dying(*offset))
+        {
+            if parked == Parked::DEAD {
+                report.dead += 1;
+                continue;
+            }
+            report.start = report.start.min(offset);
+            match parked.due_ms() <= now.wall.earliest.0 {
+                true => {
+                    (report.due, report.first_due) = (report.due + 1, report.first_due.min(offset))
+                }
+                false => report.delayed += 1,
+            }
+        }
+        report
+    }
+}
+
+impl ShardState {
+    pub(crate) fn bytes(&self) -> usize {
+        self.parked.by_generation.values().map(BTreeMap::len).sum::<usize>() * KEY_BYTES
+    }
+
+    /// Deletes some keys of deleted or reset queues.
+    pub(crate) fn sweep(&mut self) {
+        let Some(&generation) = self.parked.abandoned.last() else { return };
+        let offsets = Vec::from_iter(self.parked.of(generation, 0).take(KEYS_PER_MESSAGE));
+        if offsets.len() < KEYS_PER_MESSAGE {
+            self.parked.abandoned.pop();
+        }
+        for (offset, _) in offsets {
+            self.parked.set(generation, offset, None);
+            self.unsaved.push(StateKey::parked(generation, offset, None));
+        }
+    }
+
+    /// The queues with dying records: group, log and partition.
+    pub(crate) fn queues_with_letters(&self) -> Vec<(String, String, u32)> {
+        let mut found = Vec::new();
+        for (name, group) in &self.groups {
+            for (log, queues) in &group.logs {
+                let dying = queues
+                    .iter()
+                    .filter(|(_, it)| it.state.unfinished.iter().any(|run| run.death.is_some()));
+                found.extend(dying.map(|(partition, _)| (name.clone(), log.clone(), *partition)));
+            }
+        }
+        found
+    }
+
+    /// The group must read the log.
+    pub(super) fn replace_queue(
+        &mut self,
+        name: &str,
+        log: &str,
+        partition: u32,
+        state: QueueState,
+    ) {
+        self.parked.last_generation += 1;
+        let queue = StoredQueue {
+            generation: self.parked.last_generation,
+            position: WritePosition::default(),
+            state,
+        };
+        self.unsaved.push(record_of(name, log, partition, &queue));
+        let queues = self
+            .groups
+            .get_mut(name)
+            .and_then(|it| it.logs.get_mut(log))
+            .expect("the caller has found the log");
+        if let Some(old) = queues.insert(partition, queue) {
+            self.parked.abandon(old.generation);
+        }
+    }
+
+    pub(super) fn handle_queue(
+        &mut self,
+        name: &str,
+        log: String,
+        partition: u32,
+        order: QueueOrder,
+    ) -> Result<ShardReply, ApiError> {
+        if let QueueOrder::Load { .. } = order
+            && !self
+                .group(name)?
+                .logs
+                .get(&log)
+                .ok_or_else(|| does_not_read(name, &log))?
+                .contains_key(&partition)
+        {
+            self.replace_queue(name, &log, partition, QueueState::default());
+        }
+        let group = self.groups.get_mut(name).ok_or_else(fenced)?;
+        let queue =
+            group.logs.get_mut(&log).and_then(|it| it.get_mut(&partition)).ok_or_else(fenced)?;
+        let is_memory_full = self.is_memory_full;
+        match order {
+            QueueOrder::Load { writer } => {
+                queue.position.writer = writer;
+                self.unsaved.push(record_of(name, &log, partition, queue));
+                Ok(ShardReply::Loaded {
+                    group: group.stored.clone(),
+                    position: queue.position,
+                    state: queue.state.clone(),
+                })
+            }
+            QueueOrder::ListParked { position, from } if position == queue.position => {
+                Ok(ShardReply::Parked(
+                    self.parked.of(queue.generation, from).take(KEYS_PER_MESSAGE).collect(),
+                ))
+            }
+            QueueOrder::Check(position) if position == queue.position => {
+                Ok(ShardReply::Current { group: group.stored.clone(), is_memory_full })
+            }
+            QueueOrder::Write { position, .. } if position == queue.position => {
+                Ok(ShardReply::Written { is_memory_full })
+            }
+            QueueOrder::Write { position, changes, state }
+                if position
+                    == WritePosition {
+                        sequence: queue.position.sequence + 1,
+                        ..queue.position
+                    }
+                    || ClusterBug::OldShareLeaderWrites.is_planted() =>
+            {
+                for (offset, parked) in changes {
+                    self.parked.set(queue.generation, offset, parked);
+                    self.unsaved.push(StateKey::parked(queue.generation, offset, parked));
+                }
+                queue.position = position;
+                if let Some(state) = state {
+                    queue.state = state;
+                }
+                self.unsaved.push(record_of(name, &log, partition, queue));
+                Ok(ShardReply::Written { is_memory_full })
+            }
+            _ => Err(fenced()),
+        }
+    }
+}
+
+fn record_of(name: &str, log: &str, partition: u32, queue: &StoredQueue) -> StateRecord {
+    StateKey::Queue(name.to_owned(), log.to_owned(), partition).with(queue)
+}
+
+fn fenced() -> ApiError {
+    ApiError::new(
+        ErrorCode::Fenced,
+        "the queue has another leader, or was reset, deleted or restored",
+    )
+}

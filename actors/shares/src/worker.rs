@@ -1,0 +1,248 @@
+//! A worker on the node that leads its partitions: it takes records, waits for them, and acknowledges them.
+
+use crate::partition::{QueueKey, QueueMessage, Reply, TakeOrder};
+use crate::queue::{Acknowledgement, LockOwner};
+use crate::shares::Shares;
+use futures::future::join_all;
+use pyralog_access::Caller;
+use pyralog_model::{ApiError, ErrorCode, Operation, PartitionId, ResourceType};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+/// The most queues that run on a node.
+const QUEUES_MAX: usize = 50_000;
+/// How long a take waits for the load of a queue.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a take that has records looks for more.
+const LINGER: Duration = Duration::from_millis(25);
+/// It is longer than the failover of a shard, and shorter than the timeouts of clients.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The limits of a take. It gets one record even if that is larger.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct TakeLimits {
+    /// The most records.
+    pub records_max: usize,
+    /// The most bytes of uncompressed records.
+    pub bytes_max: usize,
+    /// How long it waits for a read from the disk or the bucket.
+    pub patience: Duration,
+}
+
+/// The records that a take has locked in one partition.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TakenRecords {
+    /// Batches that have only these records.
+    pub batches: Vec<Vec<u8>>,
+    /// Their offsets, in ascending order.
+    pub ranges: Vec<LockedRange>,
+    /// How long the locks last.
+    pub lock: Duration,
+    pub(crate) records: usize,
+    pub(crate) bytes: usize,
+    /// No other record may be sent with this one.
+    pub(crate) is_alone: bool,
+}
+
+/// Consecutive locked offsets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockedRange {
+    /// The first offset.
+    pub first: u64,
+    /// The last offset.
+    pub last: u64,
+    /// The number of this attempt, from 1.
+    pub attempt: u16,
+}
+
+/// The results of a take, for the partitions with records or an error.
+pub(crate) type TakeResults = Vec<(PartitionId, Result<TakenRecords, ApiError>)>;
+
+/// The owner of some locks. Each method checks the rights of its caller.
+pub struct ShareWorker {
+    shares: Shares,
+    group: String,
+    owner: LockOwner,
+    /// The partitions in which it may have locks.
+    used: std::sync::Mutex<BTreeSet<PartitionId>>,
+}
+
+impl ShareWorker {
+    pub(crate) fn new(shares: &Shares, group: &str, owner: LockOwner) -> ShareWorker {
+        ShareWorker {
+            shares: shares.clone(),
+            group: group.to_owned(),
+            owner,
+            used: Default::default(),
+        }
+    }
+
+    /// Locks records of these partitions, beginning at a random one. It does not wait for new records.
+    pub async fn take(
+        &self,
+        caller: &Caller,
+        ids: &[PartitionId],
+        mut limits: TakeLimits,
+    ) -> Vec<(PartitionId, Result<TakenRecords, ApiError>)> {
+        let opened = join_all(ids.iter().map(|id| async {
+            self.check(caller, *id)?;
+            self.shares.shen.records().confirm_leadership(*id).await?;
+            self.shares.open_queue(&self.key(*id))
+        }));
+        let (mut results, mut mailboxes) = (TakeResults::new(), Vec::new());
+        for (id, opened) in ids.iter().zip(opened.await) {
+            match opened {
+                Ok(mailbox) => mailboxes.push((*id, mailbox)),
+                Err(error) => results.push((*id, Err(error))),
+            }
+        }
+        let first = self.shares.entropy.next_u64() as usize % mailboxes.len().max(1);
+        mailboxes.rotate_left(first);
+        let (mut deadline, mut has_records) =
+            (Instant::now() + limits.patience + LOAD_TIMEOUT, false);
+        for (id, mailbox) in mailboxes {
+            let order = |reply| {
+                QueueMessage::Take(TakeOrder { owner: self.owner, limits, has_records, reply })
+            };
+            match call(&mailbox, deadline, order).await {
+                Ok(taken) if taken.ranges.is_empty() => {}
+                Ok(taken) => {
+                    self.used.lock().expect("no holder panics").insert(id);
+                    (has_records, deadline) = (true, deadline.min(Instant::now() + LINGER));
+                    limits = limits.after(&taken);
+                    results.push((id, Ok(taken)));
+                }
+                Err(error) if has_records && error.code == ErrorCode::Timeout => {}
+                Err(error) => results.push((id, Err(error))),
+            }
+            if limits.records_max == 0 || Instant::now() >= deadline {
+                break;
+            }
+        }
+        results
+    }
+
+    /// Returns partitions that may have a record now, or none at the deadline. A take must have started their queues.
+    pub async fn wait(&self, ids: &[PartitionId], deadline: Instant) -> Vec<PartitionId> {
+        let (waiter, mut woken) = mpsc::unbounded_channel();
+        for mailbox in ids.iter().filter_map(|id| self.shares.queues.find(&self.key(*id))) {
+            // The deadline covers a full mailbox.
+            let _ = mailbox.try_send(QueueMessage::Wait(waiter.clone()));
+        }
+        let mut ready = Vec::new();
+        tokio::select! {
+            _ = woken.recv_many(&mut ready, ids.len().max(1)) => {}
+            () = sleep_until(deadline) => {}
+        }
+        ready
+    }
+
+    /// Applies all acknowledgements or none. Returns when they are durable.
+    ///
+    /// # Errors
+    /// `lock-lost`; `request-invalid` unless the offsets ascend. After other errors the outcome is unknown.
+    pub async fn acknowledge(
+        &self,
+        caller: &Caller,
+        id: PartitionId,
+        all: Vec<Acknowledgement>,
+    ) -> Result<(), ApiError> {
+        self.check(caller, id)?;
+        self.shares
+            .acknowledge(&self.key(id), all.into_iter().map(|it| (self.owner, it)).collect())
+            .await
+    }
+
+    /// Ends all its locks. Each counts as a failed attempt.
+    pub fn release_all(&self) {
+        let used = std::mem::take(&mut *self.used.lock().expect("no holder panics"));
+        for mailbox in used.into_iter().filter_map(|id| self.shares.queues.find(&self.key(id))) {
+            // The locks expire if the mailbox is full.
+            let _ = mailbox.try_send(QueueMessage::ReleaseAll(self.owner));
+        }
+    }
+
+    fn key(&self, id: PartitionId) -> QueueKey {
+        QueueKey { group: self.group.clone(), id }
+    }
+
+    fn check(&self, caller: &Caller, id: PartitionId) -> Result<(), ApiError> {
+        caller.check(Operation::Read, ResourceType::Group, &self.group)?;
+        caller.check(
+            Operation::Read,
+            ResourceType::Log,
+            self.shares.shen.view().log_by_number(id.log)?.name.as_str(),
+        )
+    }
+}
+
+impl TakeLimits {
+    /// What remains of the limits.
+    fn after(self, taken: &TakenRecords) -> TakeLimits {
+        let is_full = taken.is_alone || taken.bytes >= self.bytes_max;
+        TakeLimits {
+            records_max: if is_full { 0 } else { self.records_max - taken.records },
+            bytes_max: self.bytes_max.saturating_sub(taken.bytes),
+            patience: self.patience.min(LINGER),
+        }
+    }
+}
+
+impl Shares {
+    /// The mailbox of a queue whose partition this node leads.
+    pub(crate) fn open_queue(
+        &self,
+        key: &QueueKey,
+    ) -> Result<mpsc::Sender<QueueMessage>, ApiError> {
+        self.shen.records().watermarks(key.id)?;
+        match self.queues.find(key) {
+            Some(mailbox) => Ok(mailbox),
+            None if self.queues.len() < QUEUES_MAX => Ok(self.queues.open(key)),
+            None => {
+                let message = format!(
+                    "this node runs {QUEUES_MAX} partitions of share groups; add a Pyramid"
+                );
+                Err(ApiError::new(ErrorCode::Overloaded, message))
+            }
+        }
+    }
+
+    pub(crate) async fn acknowledge(
+        &self,
+        key: &QueueKey,
+        all: Vec<(LockOwner, Acknowledgement)>,
+    ) -> Result<(), ApiError> {
+        // A renewal writes nothing, so nothing else would tell a deposed leader.
+        self.shen.records().confirm_leadership(key.id).await?;
+        let message = |reply| QueueMessage::Acknowledge(all, reply);
+        call(&self.open_queue(key)?, Instant::now() + COMMIT_TIMEOUT, message).await.map(drop)
+    }
+}
+
+/// Sends a message to a queue. A reply that was sent before the deadline is not lost.
+pub(crate) async fn call<T>(
+    mailbox: &mpsc::Sender<QueueMessage>,
+    deadline: Instant,
+    message: impl FnOnce(Reply<T>) -> QueueMessage,
+) -> Result<T, ApiError> {
+    let (reply, mut result) = oneshot::channel();
+    let exchange = async {
+        mailbox.send(message(reply)).await.ok()?;
+        (&mut result).await.ok()
+    };
+    match timeout_at(deadline, exchange).await {
+        Ok(replied) => replied.unwrap_or_else(|| {
+            let message =
+                "the queue has changed its leader or was reset meanwhile, and its locks have ended";
+            Err(ApiError::new(ErrorCode::Unavailable, message))
+        }),
+        Err(_) => {
+            result.close();
+            let message = "the queue has not answered in time; see `pyralog group describe`";
+            result.try_recv().unwrap_or_else(|_| Err(ApiError::new(ErrorCode::Timeout, message)))
+        }
+    }
+}

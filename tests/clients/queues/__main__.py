@@ -1,0 +1,23 @@
+"""Runs scenarios of share groups."""
+
+from functools import partial
+
+from scenario.runner import Scenarios, main
+
+from . import commands, faults, logs, rights
+
+SCENARIOS: Scenarios = {
+    "commands": commands.failed_jobs_back_off_die_and_return,
+    "scheduled": commands.no_record_is_offered_before_its_time,
+    "limits": commands.bad_requests_change_nothing,
+    "kinds-of-logs": logs.only_records_that_exist_are_offered,
+    "restored": logs.a_queue_goes_on_in_a_tiered_log_and_after_restores,
+    "rolled-back": logs.new_records_at_lost_offsets_are_offered,
+    "secure": rights.each_letter_needs_the_rights_of_its_author,
+    "lost-shard": faults.an_acceptance_waits_for_its_commit,
+    "kills": partial(faults.workers_share_a_queue_under_faults, 20_000, 2),
+    "many-kills": partial(faults.workers_share_a_queue_under_faults, 1_000_000, 9),
+}
+
+if __name__ == "__main__":
+    main("queues", __doc__, SCENARIOS)

@@ -1,0 +1,124 @@
+"""Queues on logs that hide, remove or lose records."""
+
+import shutil
+
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
+from scenario.checks import equal, eventually
+from scenario.site import Site
+from schemas.losses import copy
+from tiering.cluster import Cluster
+from tiering.log import TIERED, Log
+from tiering.servers.folder import Folder
+
+from .commands import warnings
+from .group import Group, produce, values
+
+
+def only_records_that_exist_are_offered(site: Site) -> None:
+    cluster = Cluster(site, None)
+    Log(cluster, "jobs").create({}, partitions=1)
+    group, address = Group(cluster).create(), {"bootstrap.servers": cluster.bootstrap()}
+    producer = Producer({**address, "transactional.id": "t", "compression.type": "zstd"})
+    producer.init_transactions(30)
+    for name, end in ("no", producer.abort_transaction), ("yes", producer.commit_transaction):
+        producer.begin_transaction()
+        for number in range(3):
+            producer.produce("jobs", f"{name} {number}" + " " * 200)
+        producer.flush(30)
+        equal(group.take(), [])
+        end(30)
+    equal([group.work(1)[0]["value"].strip() for _ in "123"], ["yes 0", "yes 1", "yes 2"])
+    equal(group.take(), [])
+    group.wait_for(waiting=0, expired=0)
+
+    produce(cluster, "jobs", ["delayed", "unread", "kept"])
+    [delayed] = group.take(1)
+    group.end("release", [delayed], delay_ms=3_600_000)
+    admin = AdminClient({**address})
+    for deleted in admin.delete_records(
+        [TopicPartition("jobs", 0, delayed["offset"] + 2)]
+    ).values():
+        deleted.result(30)
+    equal(values(group.work(1)), ["kept"])
+    group.wait_for(expired=2, delayed=0)
+    assert "that their logs have removed: 2" in warnings(cluster)
+
+    settings = {"cleanup.policy": "compact", "segment.ms": "100", "min.cleanable.dirty.ratio": "0"}
+    states, group = (
+        Log(cluster, "states").create(settings, partitions=1),
+        Group(cluster, log="states"),
+    )
+    produce(cluster, "states", ["old"], key="k")
+    group.end("release", group.take())
+
+    def first_value() -> str:
+        produce(cluster, "states", ["new"], key="k")
+        states.wake_cleanup()
+        return str(states.read()[0]["value"])
+
+    eventually(first_value, lambda it: it == "new", "the compaction")
+    equal(set(values(group.take())), {"new"})
+    group.wait_for(expired=1)
+
+    # Kafka's default must not skip the first records of a new log with the name, or of a new partition.
+    Log(cluster, "again").create({}, partitions=1)
+    produce(cluster, "again", "ab")
+    group = Group(cluster, "latest", "again").create("--from=latest", "--log=again")
+    equal(group.take(), [])
+    Log(cluster, "again").delete()
+    Log(cluster, "again").create({}, partitions=1)
+    cluster.run("log", "alter", "again", "--partitions=2")
+    produce(cluster, "again", "c", partition=0)
+    produce(cluster, "again", "d", partition=1)
+    equal(sorted(values(group.work(2))), ["c", "d"])
+
+
+def a_queue_goes_on_in_a_tiered_log_and_after_restores(site: Site) -> None:
+    old = Cluster(site, store := Folder(site.folder))
+    log = Log(old, "jobs").create(TIERED, partitions=1)
+    for start in range(0, 500, 50):
+        produce(old, "jobs", (f"{number:1000}" for number in range(start, start + 50)))
+    log.wait_cold()
+    group = Group(old).create("--dead-letters=dead")
+    group.work(1, "reject")
+    group.end("release", group.take(1, 10_000), delay_ms=3_600_000)
+    equal([job["offset"] for job in group.work(198)], list(range(2, 200)))
+    group.wait_for(dead=1)
+    old.run("backup", "now")
+    log.delete()
+    old.run("log", "restore", "jobs")
+    equal([job["offset"] for job in group.work(100)], list(range(200, 300)))
+    old.run("backup", "now")
+    old.destroy()
+
+    new = Cluster(site, store)
+    new.run("restore", "--from", old.id)
+    group = Group(new)
+    equal(group.counts("waiting", "delayed", "dead"), [200, 1, 1])
+    produce(new, "jobs", ["new"])
+    new.run("group", "retry", "g")
+    equal([job["offset"] for job in group.work(202)], [0, *range(300, 501)])
+    equal(group.take(), [])
+
+
+def new_records_at_lost_offsets_are_offered(site: Site) -> None:
+    """The only copy of the log goes back, and the state of the group does not."""
+    cluster = Cluster(site, None, pyramids=3)
+    log = Log(cluster, "jobs").create({}, partitions=1, replication_factor=1)
+    group, host = Group(cluster).create(), cluster.pyramids[log.leader()]
+    produce(cluster, "jobs", "a")
+    host.stop()
+    copy(host.data, f"{host.data}.archive")
+    cluster.start(host.name)
+    produce(cluster, "jobs", "bc")
+    equal(values(group.work(2)), ["a", "b"])
+    equal(group.end("release", group.take(), delay_ms=3_600_000), {"acknowledged": 1})
+    cluster.kill(host.name)
+    shutil.rmtree(host.data)
+    copy(f"{host.data}.archive", host.data)
+    host.command.append("--restored")
+    cluster.start(host.name)
+    produce(cluster, "jobs", "xyz")
+    equal(values(group.take(wait_ms=20_000)), ["x", "y", "z"])
+    group.wait_for(delayed=0)
