@@ -14,6 +14,7 @@ use pyralog_schemas::{
     ChangeOutcome, RegistryChange, RegistryCode, RegistryError, RegistryRecord, RegistryState,
 };
 use pyralog_shen::{FencedAppendError, LedPartition};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedMutexGuard, mpsc};
@@ -117,8 +118,14 @@ impl WriterJob {
         losses: u32,
         retired: i32,
     ) -> Result<(), RegistryError> {
-        let now_ms = self.registry.clock.wall().0;
-        self.append(log, &[state.skip_ids(losses as u16, retired, now_ms)]).await
+        // Two restores from archives have the same id of the cluster.
+        let (cluster, clock) = (self.registry.shen.view().cluster_id().0, &self.registry.clock);
+        let random = BuildHasherDefault::<DefaultHasher>::new().hash_one((
+            cluster,
+            clock.wall().0,
+            clock.monotonic().0,
+        ));
+        self.append(log, &[state.skip_ids(losses as u16, retired, random)]).await
     }
 
     /// True after a restore of the whole cluster, from a bucket or from archives.

@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 
 /// After a loss of records, values may use this many ids that the log lacks.
 const SKIPPED_IDS: i32 = 100_000;
-/// The clock adds at most one in so many of the free ids to a skip.
-const CLOCK_SHARE_OF_IDS: i32 = 8;
+/// Chance adds at most one in so many of the free ids to a skip. The ids then last for a thousand skips.
+const RANDOM_SHARE_OF_IDS: u64 = 128;
 /// A rule can name no longer subject.
 const SUBJECT_BYTES_MAX: usize = 1_000;
 /// A full registry keeps room for the records of deletions.
@@ -152,13 +152,12 @@ impl RegistryState {
     /// The record after this many losses of records, or after the change from another registry. Values may also
     /// have the ids up to `retired`.
     ///
-    /// Two restores of one backup know nothing of each other. So the skip also grows by one id for each millisecond of the clock.
-    pub fn skip_ids(&self, losses: u16, retired: i32, now_ms: i64) -> RegistryRecord {
+    /// Two restores of one backup know nothing of each other. So the skip also grows by a random amount.
+    pub fn skip_ids(&self, losses: u16, retired: i32, random: u64) -> RegistryRecord {
         let last =
             self.last_id().max(retired).saturating_add(SKIPPED_IDS.saturating_mul(losses.into()));
-        // A power of two is the same for backups of different ages.
-        let cycle: i32 = 1 << ((i32::MAX - last) / CLOCK_SHARE_OF_IDS).max(1).ilog2();
-        RegistryRecord::skipped_ids(last + now_ms.rem_euclid(cycle.into()) as i32)
+        let spread = (i32::MAX - last) as u64 / RANDOM_SHARE_OF_IDS + 1;
+        RegistryRecord::skipped_ids(last + (random % spread) as i32)
     }
 
     /// Counts all free ids up to this one as skipped.

@@ -118,9 +118,8 @@ def a_restore_reuses_no_id(site: Site) -> None:
     equal(empty.sql(query), ["1,,"])
     twin = Cluster(site, store)
     twin.run("log", "restore", "_schemas", "--from", old.id, "--newest")
-    ids = {register(empty, f"{name}-value", record(name)) for name in "ghi"}
-    time.sleep(0.1)
-    assert ids.isdisjoint(register(twin, f"{name}-value", record(name)) for name in "jkl")
+    ids = [register(it, "g-value", record("g")) for it in [twin, empty]]
+    assert ids[0] != ids[1], ids
 
     without = Cluster(site, store)
     without.run(*restore)

@@ -41,7 +41,7 @@ def another_registry_is_adopted_and_released(site: Site) -> None:
     assert "with 1 subject" in cluster.run("schema", "adopt")
     equal(store(cluster, "late", 8, record("d")), [KafkaError.POLICY_VIOLATION])
     kept, new = (register(cluster, "orders-value", record(it)) for it in "ac")
-    assert kept == 7 and 100_007 < new < 2**28, (kept, new)
+    assert kept == 7 and 100_007 < new < 2**25, (kept, new)
     policy = "SELECT value FROM sys.log_settings WHERE log = '_schemas' AND key = 'cleanup.policy'"
     equal(cluster.sql(policy), ["delete"])
     cluster.run("schema", "release")

@@ -275,14 +275,17 @@ proptest! {
 }
 
 #[test]
-fn a_later_restore_of_one_backup_skips_further() {
-    let after_skip = |retired, now_ms| {
-        let mut registry = Registry::default();
-        registry.append(registry.state.skip_ids(1, retired, now_ms));
-        registry.state.last_id()
-    };
-    let now_ms = 1_800_000_000_000;
-    assert_eq!(after_skip(0, now_ms + 60_000) - after_skip(0, now_ms), 60_000);
-    assert_eq!(after_skip(7, now_ms + 60_000) - after_skip(0, now_ms), 60_007);
-    assert_eq!(after_skip(i32::MAX - 5, now_ms), i32::MAX);
+fn the_ids_last_for_a_thousand_random_skips() {
+    let (mut registry, mut ends) = (Registry::default(), Vec::new());
+    for round in 1..=1_000_u64 {
+        registry.append(registry.state.skip_ids(
+            1,
+            0,
+            round.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32,
+        ));
+        ends.push(registry.state.last_id());
+    }
+    assert!(ends[9] > 50_000_000 && ends[999] < i32::MAX - 1_000_000, "{ends:?}");
+    registry.append(registry.state.skip_ids(1, i32::MAX - 5, u64::MAX));
+    assert_eq!(registry.state.last_id(), i32::MAX);
 }

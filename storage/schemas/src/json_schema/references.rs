@@ -93,7 +93,10 @@ impl Document {
 fn joined(base: &Option<Url>, path: &str) -> Option<Url> {
     match path.split('#').next().filter(|it| it.len() <= URL_BYTES_MAX)? {
         "" => base.clone(),
-        path => Url::options().base_url(base.as_ref()).parse(path).ok(),
+        path => match base.as_ref().filter(|it| !it.cannot_be_a_base()) {
+            Some(base) => base.join(path).ok(),
+            None => Url::parse(DEFAULT_BASE).ok()?.join(path).ok(),
+        },
     }
 }
 
@@ -112,9 +115,9 @@ fn collect_metaschemas(value: &Value, found: &mut BTreeMap<String, Value>) {
 }
 
 fn collect_names(schema: &Value, path: &mut Vec<usize>, named: &mut BTreeMap<String, Vec<usize>>) {
-    let ids = ["$id", "id"]
-        .into_iter()
-        .filter_map(|key| Some(schema[key].as_str()?.trim_end_matches('#').to_owned()));
+    let ids = ["$id", "id"].into_iter().filter_map(|key| {
+        Some(schema[key].as_str()?.trim_start_matches("./").trim_end_matches('#').to_owned())
+    });
     let anchors = ["$anchor", "$dynamicAnchor"]
         .into_iter()
         .filter_map(|key| Some(format!("#{}", schema[key].as_str()?)));
@@ -203,7 +206,7 @@ impl<'a> SchemaNode<'a> {
         };
         let root = |position: usize| SchemaNode::root(self.documents, position);
         let inner = |position: usize| {
-            let mut names = url.iter().map(Url::as_str).chain([file]);
+            let mut names = url.iter().map(Url::as_str).chain([file.trim_start_matches("./")]);
             Some(root(position).at(names.find_map(|it| self.documents[position].find(it))?))
         };
         let is_url = |other: &Option<Url>| url.is_some() && *other == url;

@@ -322,3 +322,29 @@ fn an_invalid_schema_is_refused_with_its_cause() {
         assert!(error.contains(cause), "{error}");
     }
 }
+
+#[test]
+fn a_relative_reference_does_not_depend_on_the_id_of_the_root() {
+    for id in ["https://example.com/a", "urn:a", "http://my host/a"] {
+        let text = json!({
+            "$id": id,
+            "$defs": {"flag": {"$id": "flag.json", "type": "boolean"}},
+            "properties": {"a": {"$ref": "d/a.json"}, "b": {"$ref": "./x.json"}, "c": {"$ref": "./flag.json"}},
+        })
+        .to_string();
+        let files = [
+            ("x.json", r#"{"type": "string"}"#),
+            ("d/x.json", r#"{"type": "integer"}"#),
+            ("d/flag.json", r#"{"type": "string"}"#),
+            ("d/a.json", r#"{"$ref": "x.json"}"#),
+        ];
+        let source = SchemaSource {
+            files: files.map(|(name, text)| SourceFile { name, text }).into(),
+            references: vec![vec![], vec![], vec![], vec![1], vec![0, 1, 2, 3]],
+            ..SchemaSource::new(SchemaFormat::Json, &text)
+        };
+        let columns = crate::json_schema::JsonSchema::parse(&source).unwrap().columns().unwrap();
+        let kinds = Vec::from_iter(columns.iter().map(|it| format!("{:?}", it.kind)));
+        assert_eq!(kinds, ["BigInt", "Text", "Boolean"], "{id}");
+    }
+}
