@@ -84,7 +84,7 @@ scenarios! { mirroring
 
 scenarios! { queues
     "needs namespaces": commands, scheduled, limits, kinds_of_logs, restored, rolled_back, secure,
-        lost_shard, kills;
+        dead_memory, small_client, lost_shard, kills;
     "soak: needs namespaces": many_kills;
 }
 

@@ -8,6 +8,9 @@
 //! completely.
 
 mod row;
+mod share_rows;
+#[cfg(test)]
+mod tests;
 
 pub use row::SupportedApi;
 pub(crate) use row::{ApiHandler, HandleRequest};
@@ -636,107 +639,16 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         }),
         decode: DECODED_BY_HANDLER,
     },
-    SupportedApi {
-        key: ApiKey::ShareGroupHeartbeat,
-        permission: Group(Read),
-        min_version: 1,
-        max_version: 1,
-        first_flexible_version: 0,
-        schema: schemas::shares::HEARTBEAT,
-        handler: ApiHandler::Other(|context, addresses, request| {
-            shares::heartbeat::handle(context, addresses, request).boxed()
-        }),
-        decode: DECODED_BY_HANDLER,
-    },
-    SupportedApi {
-        key: ApiKey::ShareGroupDescribe,
-        permission: Group(Describe),
-        min_version: 1,
-        max_version: 1,
-        first_flexible_version: 0,
-        schema: groups::CONSUMER_GROUP_DESCRIBE,
-        handler: ApiHandler::Other(|context, _, request| {
-            shares::admin::describe(context, request).boxed()
-        }),
-        decode: DECODED_BY_HANDLER,
-    },
-    SupportedApi {
-        key: ApiKey::ShareFetch,
-        permission: Group(Read),
-        min_version: 1,
-        max_version: 2,
-        first_flexible_version: 0,
-        schema: schemas::shares::FETCH,
-        handler: ApiHandler::Share,
-        decode: |request| Ok(shares::request::ShareRequest::read(request).map(drop)?),
-    },
-    SupportedApi {
-        key: ApiKey::ShareAcknowledge,
-        permission: Group(Read),
-        min_version: 1,
-        max_version: 2,
-        first_flexible_version: 0,
-        schema: schemas::shares::ACKNOWLEDGE,
-        handler: ApiHandler::Share,
-        decode: |request| Ok(shares::request::ShareRequest::read(request).map(drop)?),
-    },
-    SupportedApi {
-        key: ApiKey::DescribeShareGroupOffsets,
-        permission: Group(Describe),
-        min_version: 0,
-        max_version: 1,
-        first_flexible_version: 0,
-        schema: schemas::shares::DESCRIBE_OFFSETS,
-        handler: ApiHandler::Other(|context, _, request| {
-            shares::offsets::describe(context, request).boxed()
-        }),
-        decode: DECODED_BY_HANDLER,
-    },
-    SupportedApi {
-        key: ApiKey::AlterShareGroupOffsets,
-        permission: Group(Read),
-        min_version: 0,
-        max_version: 0,
-        first_flexible_version: 0,
-        schema: schemas::shares::ALTER_OFFSETS,
-        handler: ApiHandler::Other(|context, _, request| {
-            shares::offsets::alter(context, request).boxed()
-        }),
-        decode: DECODED_BY_HANDLER,
-    },
-    SupportedApi {
-        key: ApiKey::DeleteShareGroupOffsets,
-        permission: Group(Delete),
-        min_version: 0,
-        max_version: 0,
-        first_flexible_version: 0,
-        schema: schemas::shares::DELETE_OFFSETS,
-        handler: ApiHandler::Other(|context, _, request| {
-            shares::offsets::delete(context, request).boxed()
-        }),
-        decode: DECODED_BY_HANDLER,
-    },
+    share_rows::HEARTBEAT,
+    share_rows::DESCRIBE,
+    share_rows::FETCH,
+    share_rows::ACKNOWLEDGE,
+    share_rows::DESCRIBE_OFFSETS,
+    share_rows::ALTER_OFFSETS,
+    share_rows::DELETE_OFFSETS,
 ];
 
 /// Finds a supported API by its key.
 pub fn supported_api(key: i16) -> Option<&'static SupportedApi> {
     SUPPORTED_APIS.iter().find(|api| api.key as i16 == key)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_codec_agrees_with_the_table() {
-        for api in SUPPORTED_APIS {
-            let codec = api.key.valid_versions();
-            assert!(codec.min <= api.min_version && api.max_version <= codec.max, "{:?}", api.key);
-            for version in api.min_version..=api.max_version {
-                let flexible = api.key.request_header_version(version) == 2;
-                assert_eq!(flexible, api.is_flexible(version), "{:?} {version}", api.key);
-            }
-        }
-        assert!(SUPPORTED_APIS.is_sorted_by_key(|api| api.key as i16));
-    }
 }

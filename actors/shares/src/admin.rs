@@ -11,8 +11,8 @@ use futures::future::join_all;
 use pyralog_access::Caller;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{
-    ApiError, CleanupPolicy, CleanupSettings, ErrorCode, LOG_BATCH_BYTES_MAX, LogName, LogSettings,
-    Offset, Operation, PartitionId, ResourceType,
+    ApiError, CleanupPolicy, CleanupSettings, Durability, ErrorCode, LOG_BATCH_BYTES_MAX, LogName,
+    LogSettings, Offset, Operation, PartitionId, ResourceType,
 };
 use pyralog_shen::{CreateLog, LogMetadata, Watermarks};
 use serde::{Deserialize, Serialize};
@@ -93,8 +93,9 @@ impl Shares {
             group,
             GroupOrder::Create(settings.map(|(changes, author)| (changes, author.to_stored()))),
         )
-        .await
-        .map(drop)
+        .await?;
+        // A deletion may have released the name meanwhile.
+        self.names.set_reserved(group, true).await
     }
 
     /// The group need not exist yet.
@@ -163,6 +164,10 @@ impl Shares {
         }
         match self.names.set_reserved(group, false).await {
             Err(error) if error.code == ErrorCode::GroupNotFound => deleted.map(drop),
+            Ok(()) if self.report(group, false).await?.stored.exists => {
+                // It was created again meanwhile.
+                self.names.set_reserved(group, true).await
+            }
             released => released,
         }
     }
@@ -170,11 +175,8 @@ impl Shares {
     /// Stores where a group begins in a log, unless that is stored. In a log that does not exist yet, it begins at the start.
     pub(crate) async fn subscribe(&self, group: &str, log: &str) -> Result<(), ApiError> {
         let report = self.existing(group, false).await?;
-        if log == SHARE_STATE_LOG {
-            return Err(invalid(format!(
-                "a share group cannot read {SHARE_STATE_LOG}, because each acknowledgement adds to it"
-            )));
-        } else if report.logs.iter().any(|it| it == log) {
+        check_source(log)?;
+        if report.logs.iter().any(|it| it == log) {
             return Ok(());
         }
         let first = ShareSettings::parse(&report.stored.settings)?.first_record;
@@ -295,6 +297,9 @@ impl Shares {
             Some(log) if log.settings.cleanup.policy.compacts() => Err(invalid(format!(
                 "the log '{name}' is compacted, so it would lose dead letters with the same key"
             ))),
+            Some(log) if log.settings.durability == Durability::Memory => Err(invalid(format!(
+                "the log '{name}' is in memory, so a restart would lose its dead letters"
+            ))),
             log => Ok(log),
         }
     }
@@ -325,5 +330,14 @@ impl Shares {
                 .log(name.as_str())
                 .ok_or_else(|| ApiError::unavailable("the log for dead letters")),
         }
+    }
+}
+
+pub(crate) fn check_source(log: &str) -> Result<(), ApiError> {
+    match log {
+        SHARE_STATE_LOG => Err(invalid(format!(
+            "a share group cannot read {log}, because each acknowledgement adds to it"
+        ))),
+        _ => Ok(()),
     }
 }

@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(3);
 const AGE_READS_MAX: usize = 8;
+const EPOCH_LOOKUPS_MAX: usize = 64;
 /// How long the status mentions dropped and expired records.
 const LOSS_WARNING_MS: i64 = 24 * 3_600_000;
 
@@ -31,6 +32,17 @@ struct DescribedQueue {
 impl Shares {
     /// All groups. For `is_local`, only those whose shards this node leads.
     pub(crate) async fn list(
+        &self,
+        is_local: bool,
+        with_queues: bool,
+    ) -> Result<Vec<GroupReport>, ApiError> {
+        let mut reports = self.list_stored(is_local, with_queues).await?;
+        reports.retain(|it| it.stored.exists);
+        Ok(reports)
+    }
+
+    /// Also has the groups that only have settings.
+    pub(crate) async fn list_stored(
         &self,
         is_local: bool,
         with_queues: bool,
@@ -142,23 +154,54 @@ impl Shares {
             true => Default::default(),
             false => tokio::join!(self.ends(ids), self.observe(reports)),
         };
-        let describe = |(report, partitions): (&GroupReport, Vec<(String, PartitionId)>)| {
+        let stored = |(report, partitions): (&GroupReport, Vec<(String, PartitionId)>)| {
             let stored = BTreeMap::from_iter(
                 report.queues.iter().map(|it| ((it.log.as_str(), it.partition), it)),
             );
-            let describe = |(log, id): (String, PartitionId)| {
-                let stored = stored
-                    .get(&(log.as_str(), id.partition.0))
-                    .copied()
-                    .cloned()
-                    .unwrap_or_default();
-                let live =
-                    live.remove(&QueueKey { group: report.name.clone(), id }).unwrap_or_default();
-                self.describe_queue(id, QueueReport { log, ..stored }, ends.get(&id), live)
-            };
-            partitions.into_iter().map(describe).collect()
+            Vec::from_iter(partitions.into_iter().map(|(log, id)| {
+                let stored = stored.get(&(log.as_str(), id.partition.0)).copied().cloned();
+                (
+                    QueueKey { group: report.name.clone(), id },
+                    QueueReport { log, ..stored.unwrap_or_default() },
+                )
+            }))
         };
-        reports.iter().zip(partitions).map(describe).collect()
+        let mut all = Vec::from_iter(reports.iter().zip(partitions).map(stored));
+        let unchecked = self.forget_lost_offsets(&mut all, &ends).await;
+        let mut describe = |(key, stored): (QueueKey, QueueReport)| {
+            let ends = ends.get(&key.id).filter(|_| !unchecked.contains(&key));
+            self.describe_queue(key.id, stored, ends, live.remove(&key).unwrap_or_default())
+        };
+        all.into_iter().map(|queues| queues.into_iter().map(&mut describe).collect()).collect()
+    }
+
+    /// Lowers the states that are older than a loss of records, and starts their queues. Returns those that it could not check.
+    async fn forget_lost_offsets(
+        &self,
+        all: &mut [Vec<(QueueKey, QueueReport)>],
+        ends: &BTreeMap<PartitionId, Watermarks>,
+    ) -> BTreeSet<QueueKey> {
+        let deadline = Instant::now() + LOOKUP_TIMEOUT;
+        let older = all.iter_mut().flatten().filter(|(key, it)| {
+            it.next > 0
+                && ends
+                    .get(&key.id)
+                    .is_some_and(|ends| (key.id.log, ends.epoch) != (it.log_number, it.epoch))
+        });
+        let checks = Vec::from_iter(older.map(|(key, stored)| async move {
+            let end = self.unchanged_end(key.id, stored.log_number, stored.epoch);
+            let Ok(Ok(end)) = timeout_at(deadline, end).await else { return Some(key.clone()) };
+            if end < stored.next {
+                stored.lower_to(end);
+                let _ =
+                    timeout_at(deadline, self.ask_leader(key.id, LeaderOrder::Start(key.clone())))
+                        .await;
+            }
+            None
+        }));
+        let results: Vec<_> =
+            stream::iter(checks).buffer_unordered(EPOCH_LOOKUPS_MAX).collect().await;
+        results.into_iter().flatten().collect()
     }
 
     /// One node that is down must not hide the partitions of the others.
@@ -188,32 +231,24 @@ impl Shares {
     fn describe_queue(
         &self,
         id: PartitionId,
-        mut stored: QueueReport,
+        stored: QueueReport,
         ends: Option<&Watermarks>,
         live: LiveQueue,
     ) -> DescribedQueue {
-        if stored.log_number != id.log {
-            // The state is that of an earlier log with this name, until a worker comes.
-            let end = self
-                .shen
-                .view()
-                .directory()
-                .inherited_end(id, stored.log_number)
-                .unwrap_or_default()
-                .0;
-            stored = match end {
-                0 => QueueReport { log: stored.log, counts: stored.counts, ..Default::default() },
-                _ => QueueReport {
-                    next: stored.next.min(end),
-                    start: stored.start.min(end),
-                    first_due: stored.first_due.min(end),
-                    ..stored
-                },
-            };
-        }
         let (QueueReport { counts, next, .. }, log_start) =
             (stored.clone(), ends.map_or(0, |it| it.log_start.0));
         let unread = ends.map(|it| it.high.0.saturating_sub(next.max(log_start)));
+        let may_have_skipped =
+            ends.is_some_and(|it| self.may_have_skipped_offsets(id, stored.epoch, it));
+        let removed = if may_have_skipped { 0 } else { log_start.saturating_sub(next) };
+        let has_recent_loss =
+            removed > 0 || self.clock.wall().0 - counts.last_loss_ms < LOSS_WARNING_MS;
+        let forgotten = (has_recent_loss && counts.forgotten > 0).then(|| {
+            format!(
+                "a retry omits {} dead records, because the partition or share_memory had no room for them; produce their dead letters again",
+                counts.forgotten
+            )
+        });
         let shown = SharePartition {
             log: stored.log,
             partition: id.partition.0,
@@ -225,12 +260,10 @@ impl Shares {
             dead: stored.dead,
             dead_letters: counts.dead_letters,
             dropped: counts.dropped,
-            expired: counts.expired + log_start.saturating_sub(next),
+            expired: counts.expired + removed,
             oldest_age_ms: None,
-            problem: live.problem,
+            problem: live.problem.or(forgotten),
         };
-        let has_recent_loss =
-            log_start > next || self.clock.wall().0 - counts.last_loss_ms < LOSS_WARNING_MS;
         DescribedQueue { shown, id, first_due: stored.first_due, has_recent_loss }
     }
 }

@@ -24,6 +24,7 @@ mod partition;
 mod queue;
 mod shard;
 
+mod continuity;
 mod leaders;
 mod mailboxes;
 mod memory;

@@ -1,48 +1,69 @@
 //! Counts the memory of all queues and shards of a node against the setting `share_memory`.
+//!
+//! Dead records have a limit of their own, so that they pause no queue.
 
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+/// A value for each of the two limits.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ByUse<T> {
+    pub(crate) unfinished: T,
+    pub(crate) dead: T,
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct ShareMemory {
-    used: Arc<AtomicUsize>,
-    bytes_max: usize,
+    used: Arc<ByUse<AtomicUsize>>,
+    bytes_max: ByUse<usize>,
 }
 
 /// The part of one actor. It returns when the actor ends.
 #[derive(Debug)]
 pub(crate) struct MemoryShare {
     memory: ShareMemory,
-    bytes: usize,
+    bytes: ByUse<usize>,
+}
+
+impl ByUse<bool> {
+    pub(crate) fn or(self, other: ByUse<bool>) -> ByUse<bool> {
+        ByUse { unfinished: self.unfinished || other.unfinished, dead: self.dead || other.dead }
+    }
 }
 
 impl ShareMemory {
-    pub(crate) fn new(bytes_max: usize) -> ShareMemory {
+    pub(crate) fn new(bytes_max: ByUse<usize>) -> ShareMemory {
         ShareMemory { used: Arc::default(), bytes_max }
     }
 
     pub(crate) fn share(&self) -> MemoryShare {
-        MemoryShare { memory: self.clone(), bytes: 0 }
+        MemoryShare { memory: self.clone(), bytes: ByUse::default() }
     }
 
     pub(crate) fn used(&self) -> usize {
-        self.used.load(Ordering::Relaxed)
+        self.used.unfinished.load(Ordering::Relaxed) + self.used.dead.load(Ordering::Relaxed)
     }
 }
 
 impl MemoryShare {
-    pub(crate) fn set(&mut self, bytes: usize) {
-        self.memory.used.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
-        self.bytes = bytes;
-    }
-
-    pub(crate) fn is_full(&self) -> bool {
-        self.memory.used() >= self.memory.bytes_max
+    /// Returns which limits of the node are reached.
+    pub(crate) fn set(&mut self, bytes: ByUse<usize>) -> ByUse<bool> {
+        let (old, ShareMemory { used, bytes_max }) =
+            (std::mem::replace(&mut self.bytes, bytes), &self.memory);
+        let change = |used: &AtomicUsize, old: usize, new: usize| {
+            used.fetch_add(new.wrapping_sub(old), Ordering::Relaxed) - old + new
+        };
+        ByUse {
+            unfinished: change(&used.unfinished, old.unfinished, bytes.unfinished)
+                >= bytes_max.unfinished,
+            dead: change(&used.dead, old.dead, bytes.dead) >= bytes_max.dead,
+        }
     }
 }
 
 impl Drop for MemoryShare {
     fn drop(&mut self) {
-        self.set(0);
+        self.set(ByUse::default());
     }
 }

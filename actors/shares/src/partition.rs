@@ -207,8 +207,8 @@ impl RunningQueue {
         if is_epoch_gap(self.loaded_epoch, self.watermarks.epoch) {
             return Err(ApiError::new(ErrorCode::Fenced, "the partition may have lost records"));
         }
-        self.memory.set(self.queue.bytes());
-        self.queue.is_memory_full = self.memory.is_full() || self.writes.is_shard_full;
+        self.queue.is_memory_full =
+            self.memory.set(self.queue.bytes()).or(self.writes.is_shard_full);
         self.queue.advance(now);
         self.queue.remove_before(now, self.watermarks.log_start.0);
         Ok(now)
@@ -275,7 +275,7 @@ impl RunningQueue {
             activity.error().map(|error| format!("{what}: {error}"))
         };
         let paused = self.queue.is_paused().then(|| {
-            let limit = if self.queue.is_memory_full {
+            let limit = if self.queue.is_memory_full.unfinished {
                 "share_memory is full"
             } else {
                 "that is the limit"

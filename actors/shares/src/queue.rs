@@ -23,6 +23,7 @@ mod tests;
 
 pub use acknowledgements::{Acknowledgement, LockOutcome};
 
+use crate::memory::ByUse;
 use crate::settings::ShareSettings;
 use delays::Delays;
 use pyralog_bugs::ClusterBug;
@@ -71,6 +72,8 @@ struct ActiveRecord {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Offer {
     pub(crate) offset: u64,
+    /// The number of this attempt, from 1.
+    pub(crate) attempt: u16,
     /// The record may have killed its workers, so no other one must share its attempt.
     pub(crate) is_alone: bool,
 }
@@ -86,8 +89,7 @@ pub(crate) struct DyingRecord {
 #[derive(Debug)]
 pub(crate) struct Queue {
     pub(crate) settings: ShareSettings,
-    /// True while the memory for further parked records is used up.
-    pub(crate) is_memory_full: bool,
+    pub(crate) is_memory_full: ByUse<bool>,
     next: u64,
     active: BTreeMap<u64, ActiveRecord>,
     available: BTreeSet<u64>,
@@ -122,7 +124,7 @@ impl Queue {
 
     /// True while there is no room for further delayed records.
     pub(crate) fn is_paused(&self) -> bool {
-        self.delays.len() >= PARKED_MAX || self.is_memory_full && self.delays.len() > 0
+        self.delays.len() >= PARKED_MAX || self.is_memory_full.unfinished && self.delays.len() > 0
     }
 
     /// Adds a record. The offsets from `next` up to it have none.
@@ -153,6 +155,7 @@ impl Queue {
         let attempts = self.active[&offset].attempts;
         Some(Offer {
             offset,
+            attempt: attempts.saturating_add(1),
             is_alone: attempts >= 2 || attempts == 1 && self.settings.attempts_max <= 2,
         })
     }
@@ -183,10 +186,12 @@ impl Queue {
         self.delays.len()
     }
 
-    pub(crate) fn bytes(&self) -> usize {
-        (self.active.len() + self.changed_keys.len()) * ENTRY_BYTES
-            + self.delays.bytes()
-            + self.dead.capacity() * 8
+    pub(crate) fn bytes(&self) -> ByUse<usize> {
+        let entries = self.active.len() + self.changed_keys.len();
+        ByUse {
+            unfinished: entries * ENTRY_BYTES + self.delays.bytes(),
+            dead: self.dead.capacity() * 8,
+        }
     }
 
     fn extend_lock(&mut self, now: QueueTime, offset: u64, owner: LockOwner) {
@@ -295,7 +300,7 @@ impl Queue {
 /// Dead letters.
 impl Queue {
     /// The first dying records whose state is stored.
-    pub(crate) fn letters_due(&mut self, count_max: usize) -> Vec<DyingRecord> {
+    pub(crate) fn letters_due(&mut self, now: QueueTime, count_max: usize) -> Vec<DyingRecord> {
         let record = |offset: &u64| match self.active[offset] {
             ActiveRecord { phase: Phase::Dying(cause), attempts, .. } => {
                 DyingRecord { offset: *offset, attempts, cause }
@@ -304,13 +309,13 @@ impl Queue {
         };
         let due = Vec::from_iter(self.dying_saved.iter().take(count_max).map(record));
         if ClusterBug::DoneBeforeDeadLetter.is_planted() {
-            due.iter().for_each(|it| self.bury(it.offset));
+            due.iter().for_each(|it| self.bury(now, it.offset));
         }
         due
     }
 
     /// The dead letter of a record is durable.
-    pub(crate) fn bury(&mut self, offset: u64) {
+    pub(crate) fn bury(&mut self, now: QueueTime, offset: u64) {
         if !self.dying_saved.remove(&offset) {
             return;
         }
@@ -318,9 +323,12 @@ impl Queue {
         let may_return = self.active[&offset].phase != Phase::Dying(DeathCause::TimeAfterRetention);
         self.finish(offset);
         self.counts.dead_letters += 1;
-        if may_return && self.dead.len() < PARKED_MAX && !self.is_memory_full {
+        if may_return && self.dead.len() < PARKED_MAX && !self.is_memory_full.dead {
             self.dead.push(offset);
             self.set_key(offset, Some(Parked::DEAD));
+        } else if may_return {
+            self.counts.forgotten += 1;
+            self.counts.last_loss_ms = now.wall.latest.0;
         }
     }
 

@@ -173,7 +173,7 @@ impl ShareSession {
         LockOwner(XxHash3_64::oneshot_with_seed(nonce, self.caller.principal().as_bytes()))
     }
 
-    /// The partitions of each leader, beginning at a random one; and an error for each partition without a leader.
+    /// The partitions of each leader, beginning at a random one that is up; and an error for each partition without a leader.
     fn partitions_by_leader(&self, log: &LogMetadata) -> (Vec<Vec<PartitionId>>, Vec<ApiError>) {
         let (mut by_node, mut errors) = (BTreeMap::<NodeNumber, Vec<_>>::new(), Vec::new());
         for id in log.partition_ids() {
@@ -182,10 +182,12 @@ impl ShareSession {
                 Err(error) => errors.push(error),
             }
         }
-        let mut leaders = Vec::from_iter(by_node.into_values());
+        let mut leaders = Vec::from_iter(by_node);
         let first = self.shares.entropy.next_u64() as usize % leaders.len().max(1);
         leaders.rotate_left(first);
-        (leaders, errors)
+        let down = self.shares.shen.view().pyramids_down();
+        leaders.sort_by_key(|(node, _)| down.contains(node));
+        (leaders.into_iter().map(|(_, ids)| ids).collect(), errors)
     }
 
     /// Asks one leader after the other, until one has records.

@@ -1,9 +1,11 @@
 //! The requests of one caller. Each checks its rights, so no listener can forget that.
 
-use crate::admin::{SettingChanges, ShareStart};
+use crate::admin::{SettingChanges, ShareStart, check_source};
 use crate::queue::LockOwner;
+use crate::settings::DEAD_LOG_KEY;
 use crate::shard::members::{ShareHeartbeat, ShareHeartbeatResult};
 use crate::shard::orders::{GroupOrder, GroupReport, ShardReply};
+use crate::shard::state::own_letters;
 use crate::shares::{Shares, unexpected_reply};
 use crate::worker::ShareWorker;
 use futures::future::join_all;
@@ -95,7 +97,14 @@ impl ShareSession {
         logs: &[String],
     ) -> Result<(), ApiError> {
         self.check_group(Operation::Read, group)?;
-        logs.iter().try_for_each(|log| self.readable_log(log).map(drop))?;
+        check_log_count(logs.len())?;
+        for log in logs {
+            self.readable_log(log)?;
+            check_source(log)?;
+            if settings.get(DEAD_LOG_KEY).is_some_and(|it| it.trim() == log) {
+                return Err(own_letters(group, log));
+            }
+        }
         if !settings.is_empty() {
             self.check_group(Operation::AlterConfigs, group)?;
         }
@@ -235,6 +244,16 @@ impl ShareSession {
         Ok(visible.map(|it| GroupListEntry::of_share_group(it.name, it.members.len())).collect())
     }
 
+    /// The names that have settings, also if no such group exists.
+    ///
+    /// # Errors
+    /// A shard is not available.
+    pub async fn list_configured(&self) -> Result<Vec<String>, ApiError> {
+        let reports = self.shares.list_stored(false, false).await?.into_iter();
+        let names = reports.filter(|it| !it.stored.settings.is_empty()).map(|it| it.name);
+        Ok(names.filter(|it| self.caller.may_see(ResourceType::Group, it)).collect())
+    }
+
     pub(crate) fn check_group(&self, operation: Operation, group: &str) -> Result<(), ApiError> {
         self.caller.check(operation, ResourceType::Group, group)?;
         check_group_name(group)
@@ -255,6 +274,9 @@ impl ShareSession {
     }
 
     fn visible(&self, mut group: ShareGroupDetails) -> ShareGroupDetails {
+        if !self.caller.may(Operation::DescribeConfigs, ResourceType::Group, &group.name) {
+            group.settings.clear();
+        }
         group.retain_logs(|log| self.caller.may_see(ResourceType::Log, log));
         group
     }
@@ -272,11 +294,19 @@ fn check_heartbeat(heartbeat: &mut ShareHeartbeat) -> Result<(), ApiError> {
         "the member epoch must be at least -1".to_owned()
     } else if *epoch == 0 && logs.is_none() {
         "the first heartbeat must name the topics".to_owned()
-    } else if logs.as_ref().is_some_and(|it| it.len() > ShareHeartbeat::LOGS_MAX) {
-        format!("a share group reads at most {} logs", ShareHeartbeat::LOGS_MAX)
     } else {
+        check_log_count(logs.as_ref().map_or(0, |it| it.len()))?;
         logs.iter_mut().for_each(|logs| logs.retain(|log| log.parse::<LogName>().is_ok()));
         return Ok(());
     };
     Err(ApiError::new(ErrorCode::RequestInvalid, cause))
+}
+
+fn check_log_count(count: usize) -> Result<(), ApiError> {
+    let message = || format!("a share group reads at most {} logs", ShareHeartbeat::LOGS_MAX);
+    if count > ShareHeartbeat::LOGS_MAX {
+        Err(ApiError::new(ErrorCode::RequestInvalid, message()))
+    } else {
+        Ok(())
+    }
 }

@@ -29,8 +29,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 const BATCH_BYTES: usize = 1 << 20;
 const ORDERS_PER_COMMIT: usize = 1_024;
 const TICK: Duration = Duration::from_secs(1);
-/// How often the shard starts the actors of queues with dying records. These need no worker.
-const LETTER_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// How often the shard looks for queues with dying records, which need no worker, and for those of deleted logs.
+const QUEUE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const SETTLE_PAUSE: Duration = Duration::from_millis(10);
 
 pub(crate) type ShardMessage = (ShardOrder, oneshot::Sender<Result<ShardReply, ApiError>>);
@@ -86,7 +86,7 @@ async fn serve(
     let state = load(shares, log).await?;
     let mut shard =
         RunningShard { shares, log, state, memory: shares.memory.share(), refusal: None };
-    let (mut tick_at, mut letters_at) = (Instant::now(), Instant::now());
+    let (mut tick_at, mut queues_at) = (Instant::now(), Instant::now());
     let (mut orders, mut wake_ups) = (Vec::new(), JoinSet::new());
     vitals.set_state("running");
     loop {
@@ -100,8 +100,9 @@ async fn serve(
             vitals.set_detail("groups", shard.state.groups.len().to_string());
         }
         shard.handle(std::mem::take(&mut orders)).await?;
-        if letters_at <= Instant::now() {
-            letters_at = Instant::now() + LETTER_CHECK_INTERVAL;
+        if queues_at <= Instant::now() {
+            queues_at = Instant::now() + QUEUE_CHECK_INTERVAL;
+            shard.forget_deleted();
             wake_ups.shutdown().await;
             wake_ups.spawn(shares.clone().wake_queues(shard.state.queues_with_letters()));
         }
@@ -129,10 +130,22 @@ impl RunningShard<'_> {
         }
     }
 
+    /// A deleted log can be restored while it is in the bucket.
+    fn forget_deleted(&mut self) {
+        let (view, directory) = (self.shares.shen.view(), self.shares.shen.view().directory());
+        let delay = view.tier().map_or(Duration::ZERO, |tier| tier.delete_delay.saturating_mul(2));
+        let delay_ms = delay.max(QUEUE_CHECK_INTERVAL).as_millis().try_into().unwrap_or(i64::MAX);
+        self.state.forget_deleted(self.shares.now(), delay_ms, |log, number, partition| {
+            // This node's directory may lack a new log.
+            number < directory.next_log_number()
+                && directory.log_by_number(number).is_none()
+                && view.log(log).is_none_or(|it| it.partitions <= partition)
+        });
+    }
+
     async fn handle(&mut self, orders: Vec<ShardMessage>) -> Result<(), ApiError> {
         let (view, now) = (self.shares.shen.view(), self.shares.now());
-        self.memory.set(self.state.bytes());
-        self.state.is_memory_full = self.memory.is_full();
+        self.state.is_memory_full = self.memory.set(self.state.bytes());
         let mut replies = Vec::with_capacity(orders.len());
         for (order, reply) in orders.into_iter().filter(|(_, reply)| !reply.is_closed()) {
             let needs_commit = order.needs_commit();

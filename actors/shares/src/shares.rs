@@ -1,7 +1,7 @@
 //! The handle of share groups on a Pyramid, its subtree, and the way of an order to its shard.
 
 use crate::mailboxes::{Mailboxes, SharedReceiver};
-use crate::memory::ShareMemory;
+use crate::memory::{ByUse, ShareMemory};
 use crate::partition::reads::ReadLimits;
 use crate::partition::{self, QueueKey, QueueMessage};
 use crate::queue::QueueTime;
@@ -76,7 +76,6 @@ impl Shares {
     /// Also answers other Pyramids from now on.
     pub fn new(arguments: ShareArguments) -> Shares {
         let ShareArguments { shen, groups, access, clock, entropy, memory_bytes } = arguments;
-        let for_records = memory_bytes / 4;
         let shares = Shares(Arc::new(SharedParts {
             all_nodes: shen.for_all_nodes(),
             log: InternalLog::new(&shen, SHARE_STATE_LOG, |_| Ok(())),
@@ -85,8 +84,11 @@ impl Shares {
             access,
             clock,
             entropy,
-            memory: ShareMemory::new(memory_bytes - for_records),
-            read_limits: ReadLimits::new(for_records),
+            memory: ShareMemory::new(ByUse {
+                unfinished: memory_bytes / 2,
+                dead: memory_bytes / 3,
+            }),
+            read_limits: ReadLimits::new(memory_bytes / 6),
             queues: Mailboxes::new(),
             shards: Mailboxes::new(),
         }));

@@ -35,7 +35,7 @@ pub struct TakeLimits {
 /// The records that a take has locked in one partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TakenRecords {
-    /// Batches that have only these records.
+    /// Batches with these records. A batch has further records only if its compression keeps it smaller.
     pub batches: Vec<Vec<u8>>,
     /// Their offsets, in ascending order.
     pub ranges: Vec<LockedRange>,

@@ -96,7 +96,7 @@ pub struct PyramidArguments {
     pub mirror_sources_dir: Option<PathBuf>,
     /// The memory for the records that mirrors have fetched.
     pub mirror_memory_bytes: u64,
-    /// The memory for the locked and delayed records of share groups.
+    /// The memory for the locked, delayed and dead records of share groups.
     pub share_memory_bytes: u64,
 }
 

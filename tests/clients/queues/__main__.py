@@ -10,6 +10,8 @@ SCENARIOS: Scenarios = {
     "commands": commands.failed_jobs_back_off_die_and_return,
     "scheduled": commands.no_record_is_offered_before_its_time,
     "limits": commands.bad_requests_change_nothing,
+    "dead-memory": commands.dead_records_pause_no_queue,
+    "small-client": commands.responses_fit_the_limit_of_a_client,
     "kinds-of-logs": logs.only_records_that_exist_are_offered,
     "restored": logs.a_queue_goes_on_in_a_tiered_log_and_after_restores,
     "rolled-back": logs.new_records_at_lost_offsets_are_offered,

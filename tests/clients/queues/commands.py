@@ -1,7 +1,9 @@
 """The commands, the routes and the tables of share groups, on one node."""
 
 import time
+from typing import Any
 
+from confluent_kafka import Producer, ShareConsumer
 from scenario.checks import equal, eventually
 from scenario.site import Site
 from tiering.cluster import Cluster, error_of
@@ -60,7 +62,7 @@ def failed_jobs_back_off_die_and_return(site: Site) -> None:
 
     equal(cluster.running()[0].metric('pyralog_share_dropped_total{group="other",log="jobs"}'), 3)
     equal(cluster.sql("SELECT group_name, group_type FROM sys.groups"), ["g,share", "other,share"])
-    cluster.run("group", "reset", "g", "--log=jobs", "--to-offset=3")
+    cluster.run("group", "reset", "g", "--all-logs", "--to-offset=3")
     assert "share group, Empty, waiting 2" in cluster.run("group", "describe", "g")
     equal(values(group.work(2)), ["d", "e"])
     cluster.run("group", "delete", "g")
@@ -100,6 +102,7 @@ def bad_requests_change_nothing(site: Site) -> None:
     cluster = Cluster(site, None)
     Log(cluster, "jobs").create({}, partitions=1)
     Log(cluster, "states").create({"cleanup.policy": "compact"})
+    Log(cluster, "memory").create({"pyralog.durability": "memory"})
     produce(cluster, "jobs", "a")
     cluster.run("group", "reset", "consumers", "--log=jobs", "--to-earliest")
     group = Group(cluster).create()
@@ -117,6 +120,9 @@ def bad_requests_change_nothing(site: Site) -> None:
         ("PUT", "consumers", {}, "group-exists"),
         ("PUT", "g", {"settings": {"pyralog.scheduled": "true"}}, "group-exists"),
         ("PUT", "new", {"settings": {"share.lock": "1"}}, "setting-invalid"),
+        ("PUT", "new", {"settings": {dead_log: "jobs"}, "logs": ["jobs"]}, "setting-invalid"),
+        ("PUT", "new", {"logs": ["__share_group_state"]}, "setting-invalid"),
+        ("PATCH", "g", {"settings": {dead_log: "memory"}}, "setting-invalid"),
         ("PATCH", "g", {"settings": {dead_log: "jobs"}}, "setting-invalid"),
         ("PATCH", "g", {"settings": {dead_log: "states"}}, "setting-invalid"),
     ]:
@@ -124,3 +130,46 @@ def bad_requests_change_nothing(site: Site) -> None:
         equal((path, body, error.get("code")), (path, body, code))
     equal([it["name"] for it in cluster.get("/v1/groups")["groups"]], ["consumers", "g"])
     equal(group.end("accept", [job]), {"acknowledged": 1})
+
+
+def dead_records_pause_no_queue(site: Site) -> None:
+    cluster = Cluster(site, None, share_memory="1MiB")
+    for log in "jobs", "other":
+        Log(cluster, log).create({}, partitions=1)
+    group = Group(cluster).create("--dead-letters=dead")
+    produce(cluster, "jobs", range(20_000))
+    group.work(20_000, "reject")
+    group.wait_for(dead_letters=20_000)
+    [dead] = group.counts("dead")
+    assert f"a retry omits {20_000 - dead} dead records" in warnings(cluster)
+    other = Group(cluster, "other", "other").create("--backoff=1h")
+    for value in "ab":
+        produce(cluster, "other", value)
+        equal(values(other.work(1, "release")), [value])
+
+
+def responses_fit_the_limit_of_a_client(site: Site) -> None:
+    cluster = Cluster(site, None)
+    Log(cluster, "jobs").create({}, partitions=1)
+    group, address = Group(cluster).create("--attempts=1"), cluster.bootstrap()
+    large, small = ["a" * 400_000, "b" * 400_000, "c" * 400_000], ["d" * 300] * 600
+    for jobs, settings in (large, {"compression.type": "gzip"}), (small, {"batch.size": 1}):
+        limits = {"linger.ms": 200, "message.max.bytes": 2_000_000, "batch.size": 2_000_000}
+        producer = Producer({"bootstrap.servers": address, **limits, **settings})
+        for job in jobs:
+            producer.produce("jobs", job)
+        equal(producer.flush(60), 0)
+    equal(values(group.work(1)), large[:1])
+    limits = {"fetch.max.bytes": 100_000, "message.max.bytes": 100_000}
+    limits["receive.message.max.bytes"] = 110_000
+    consumer: Any = ShareConsumer({"bootstrap.servers": address, "group.id": "g", **limits})
+    consumer.subscribe(["jobs"])
+    offsets: list[int] = []
+
+    def poll() -> int:
+        offsets.extend(record.offset() for record in consumer.poll(0.5))
+        return len(offsets)
+
+    eventually(poll, lambda it: it >= 602, "all jobs")
+    consumer.close()
+    equal(offsets, list(range(1, 603)))

@@ -8,7 +8,7 @@ from scenario.checks import equal, eventually
 from scenario.site import Site
 from schemas.losses import copy
 from tiering.cluster import Cluster
-from tiering.log import TIERED, Log
+from tiering.log import BACKED_UP, TIERED, Log
 from tiering.servers.folder import Folder
 
 from .commands import warnings
@@ -29,8 +29,8 @@ def only_records_that_exist_are_offered(site: Site) -> None:
         equal(group.take(), [])
         end(30)
     equal([group.work(1)[0]["value"].strip() for _ in "123"], ["yes 0", "yes 1", "yes 2"])
-    equal(group.take(), [])
     group.wait_for(waiting=0, expired=0)
+    equal(group.take(), [])
 
     produce(cluster, "jobs", ["delayed", "unread", "kept"])
     [delayed] = group.take(1)
@@ -73,6 +73,26 @@ def only_records_that_exist_are_offered(site: Site) -> None:
     produce(cluster, "again", "d", partition=1)
     equal(sorted(values(group.work(2))), ["c", "d"])
 
+    # A record of an open transaction waits again after a change of the isolation.
+    group = Group(cluster, "open").create("--from=latest", "--log=jobs")
+    cluster.run("group", "alter", "open", "--set=share.isolation.level=read_uncommitted")
+    producer.begin_transaction()
+    producer.produce("jobs", "open")
+    producer.flush(30)
+    group.work(1, "release")
+    cluster.run("group", "alter", "open", "--unset=share.isolation.level")
+    equal(group.take(), [])
+    producer.commit_transaction(30)
+    equal(values(group.work(1)), ["open"])
+
+    Log(cluster, "memory").create({"pyralog.durability": "memory"}, partitions=1)
+    group = Group(cluster, "memory", "memory").create()
+    for value in "ef":
+        produce(cluster, "memory", value)
+        equal(values(group.work(1)), [value])
+        cluster.restart()
+        group.wait_for(waiting=0, expired=0)
+
 
 def a_queue_goes_on_in_a_tiered_log_and_after_restores(site: Site) -> None:
     old = Cluster(site, store := Folder(site.folder))
@@ -103,22 +123,29 @@ def a_queue_goes_on_in_a_tiered_log_and_after_restores(site: Site) -> None:
 
 
 def new_records_at_lost_offsets_are_offered(site: Site) -> None:
-    """The only copy of the log goes back, and the state of the group does not."""
-    cluster = Cluster(site, None, pyramids=3)
-    log = Log(cluster, "jobs").create({}, partitions=1, replication_factor=1)
-    group, host = Group(cluster).create(), cluster.pyramids[log.leader()]
+    """The only copy of the log goes back, and the state of the groups does not."""
+    cluster = Cluster(site, Folder(site.folder), pyramids=3, tier_interval="1h")
+    log = Log(cluster, "jobs").create(BACKED_UP, partitions=1, replication_factor=1)
+    groups, host = [Group(cluster, it).create() for it in "ghi"], cluster.pyramids[log.leader()]
     produce(cluster, "jobs", "a")
     host.stop()
     copy(host.data, f"{host.data}.archive")
     cluster.start(host.name)
     produce(cluster, "jobs", "bc")
-    equal(values(group.work(2)), ["a", "b"])
-    equal(group.end("release", group.take(), delay_ms=3_600_000), {"acknowledged": 1})
+    for group in groups:
+        equal(values(group.work(2)), ["a", "b"])
+        equal(group.end("release", group.take(), delay_ms=3_600_000), {"acknowledged": 1})
     cluster.kill(host.name)
     shutil.rmtree(host.data)
     copy(f"{host.data}.archive", host.data)
     host.command.append("--restored")
     cluster.start(host.name)
     produce(cluster, "jobs", "xyz")
-    equal(values(group.take(wait_ms=20_000)), ["x", "y", "z"])
-    group.wait_for(delayed=0)
+    equal(values(groups[0].take(wait_ms=20_000)), ["x", "y", "z"])
+    groups[0].wait_for(delayed=0)
+    # No worker of the other groups has come since the loss.
+    groups[1].wait_for(waiting=3, delayed=0, start=1)
+    cluster.run("backup", "now")
+    log.delete()
+    cluster.run("log", "restore", "jobs")
+    equal(values(groups[2].take(wait_ms=20_000)), ["x", "y", "z"])

@@ -29,6 +29,10 @@ def each_letter_needs_the_rights_of_its_author(site: Site) -> None:
     equal([code(user, "PATCH", "g", letters) for user in ["worker", "owner"]], ["forbidden"] * 2)
     cluster.run("grant", "owner", "--produce", "--log=dead")
     equal(code("owner", "PATCH", "g", letters), "ok")
+    equal(
+        [bool(call(it, "GET", "g")["share"]["settings"]) for it in ["worker", "owner"]],
+        [False, True],
+    )
     equal(code("worker", "POST", "g/take", {"log": "secret"}), "forbidden")
     equal(code("worker", "POST", "h/take", {"log": "jobs"}), "forbidden")
 

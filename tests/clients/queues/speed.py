@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from confluent_kafka import Consumer, Producer, ShareConsumer
-from scenario.checks import equal, eventually
+from scenario.checks import equal
 from scenario.site import Site
 from tiering.cluster import Cluster
 from tiering.log import Log
@@ -61,7 +61,7 @@ def throughput(cluster: Cluster) -> None:
     create_log(cluster, "fast")
     produce(cluster, "fast", (f"{number:200}" for number in range(MILLION)))
 
-    def rate(group: str, is_shared: bool) -> float:
+    def rate(group: str, is_shared: bool, commits: bool) -> float:
         consumer: Any
         if is_shared:
             consumer = share_consumer(cluster, Group(cluster, group).create().name, "fast", 500)
@@ -74,14 +74,21 @@ def throughput(cluster: Cluster) -> None:
         while done < MILLION:
             if records := consumer.poll(1.0) if is_shared else consumer.consume(500, 1.0):
                 done, began = done + len(records), began or time.monotonic()
-                consumer.commit_sync(30.0) if is_shared else consumer.commit(asynchronous=False)
+                if commits:
+                    consumer.commit_sync(30.0) if is_shared else consumer.commit(asynchronous=False)
         seconds = time.monotonic() - began
         consumer.close()
         return MILLION / seconds
 
-    rounds = [(rate(f"s{at}", True), rate(f"c{at}", False)) for at in range(ROUNDS)]
-    ratios = sorted(round(shared / other, 2) for shared, other in rounds)
-    print(f"{statistics.median(it for it, _ in rounds):.0f} jobs/s; ÷ consumer group: {ratios}")
+    # Without a commit, the next fetch acknowledges, and returns when that is durable.
+    rounds = [
+        (rate(f"s{at}", True, False), rate(f"t{at}", True, True), rate(f"c{at}", False, True))
+        for at in range(ROUNDS)
+    ]
+    for at, name in enumerate(["acknowledged by the next poll", "with commit_sync"]):
+        ratios = sorted(round(it[at] / it[2], 2) for it in rounds)
+        median = statistics.median(it[at] for it in rounds)
+        print(f"{name}: {median:.0f} jobs/s; ÷ a consumer group: {ratios}")
 
 
 def delayed(cluster: Cluster) -> None:
@@ -111,7 +118,6 @@ def delayed(cluster: Cluster) -> None:
         cluster.start(name)
         for one in log, Log(cluster, "__share_group_state"):
             one.wait_in_sync()
-        eventually(lambda: cluster.get("/v1/status")["warnings"], lambda it: not it, "the status")
 
 
 def lateness(cluster: Cluster) -> None:

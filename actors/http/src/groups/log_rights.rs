@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use pyralog_api::{GroupDetails, ResetOffsetsRequest};
 use pyralog_model::{ApiError, Operation, ResourceType};
 
-/// Removes the logs that the caller may not see from the description of a group.
+/// Removes the logs and settings that the caller may not see from the description of a group.
 pub async fn hide_logs(
     context: HttpContext,
     request: Request,
@@ -29,10 +29,12 @@ pub async fn hide_logs(
     for member in &mut group.members {
         member.assigned.retain(|assigned| context.caller.may_see(ResourceType::Log, &assigned.log));
     }
-    group
-        .share
-        .iter_mut()
-        .for_each(|it| it.retain_logs(|log| context.caller.may_see(ResourceType::Log, log)));
+    if let Some(share) = &mut group.share {
+        share.retain_logs(|log| context.caller.may_see(ResourceType::Log, log));
+        if !context.caller.may(Operation::DescribeConfigs, ResourceType::Group, &share.name) {
+            share.settings.clear();
+        }
+    }
     Ok(Json(group).into_response())
 }
 

@@ -118,10 +118,11 @@ fn add_records(
         {
             let record = record.map_err(|it| corrupt(it.to_string()))?;
             let offset = (header.base_offset + i64::from(record.offset_delta)).unsigned_abs();
+            let range = taken.ranges.get(taken.ranges.partition_point(|range| range.last < offset));
+            let Some(range) = range.filter(|range| range.first <= offset) else { continue };
             records.push(LockedRecord {
                 receipt: batch.receipt(id, offset),
-                attempt: taken.ranges[taken.ranges.partition_point(|range| range.last < offset)]
-                    .attempt,
+                attempt: range.attempt,
                 record: consumed_record(id.partition.0, Offset(offset), None, &record),
             });
         }

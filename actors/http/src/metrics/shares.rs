@@ -31,6 +31,6 @@ pub(super) async fn write(shares: &Shares, page: &mut PrometheusPage) {
             }
         }
     }
-    let help = "Memory of this node's locked and delayed records. Reading pauses at three quarters of share_memory.";
+    let help = "Memory of this node's locked, delayed and dead records.";
     page.metrics(&[("pyralog_share_memory_bytes", "gauge", help, &shares.memory_bytes())]);
 }

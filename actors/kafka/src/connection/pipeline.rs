@@ -124,6 +124,7 @@ struct RequestReader<'a> {
     refused: produce::RefusedBatches,
     consent: produce::LastConsent,
     queue: &'a RequestQueue<QueuedRequest>,
+    share: &'a shares::ShareConnection,
     /// What the quota demands after the last produce request.
     pause: Duration,
     has_produced: bool,
@@ -152,6 +153,7 @@ pub(super) async fn serve(
     };
     let (from, to) = connection.into_split();
     let queue = RequestQueue::new(settings.connection_bytes_max);
+    let share = shares::ShareConnection::default();
     let reader = RequestReader {
         frames: FrameReader::new(from, settings.request_bytes_max, settings.transfer_timeout),
         context: &context,
@@ -161,12 +163,13 @@ pub(super) async fn serve(
         refused: produce::RefusedBatches::default(),
         consent: produce::LastConsent::default(),
         queue: &queue,
+        share: &share,
         pause: Duration::ZERO,
         has_produced: false,
         librdkafka: Librdkafka::Absent,
         library: ClientLibrary::default(),
     };
-    let mut writing = pin!(write_responses(&queue, to, &context, addresses));
+    let mut writing = pin!(write_responses(&queue, &share, to, &context, addresses));
     let ended = tokio::select! {
         // The queue needs the writer to be polled after the reader.
         biased;
@@ -176,6 +179,7 @@ pub(super) async fn serve(
     };
     // The writer ends after it has answered everything in the queue.
     queue.close();
+    share.close();
     match tokio::time::timeout(DRAIN_TIMEOUT, writing).await {
         Ok(written) => ended.and(written),
         Err(_) => ended,
@@ -274,14 +278,17 @@ impl RequestReader<'_> {
 
     /// Waits for a request; false if the client closed its side.
     async fn wait_for_request(&mut self) -> Result<bool, ConnectionError> {
-        let usual = self.context.settings.idle_timeout;
         loop {
+            let usual = self.context.settings.idle_timeout + self.share.lock_time();
             let idle_timeout = self.librdkafka.idle_timeout(usual);
             let deadline = Instant::now() + idle_timeout;
             match self.idle_timer.until(deadline, self.frames.wait_for_data()).await {
                 Some(has_data) => return Ok(has_data.map_err(FrameError::Io)?),
                 // A client that waits for a response is not idle.
                 None if !self.queue.is_idle() => continue,
+                None if usual < self.context.settings.idle_timeout + self.share.lock_time() => {
+                    continue;
+                }
                 None if idle_timeout == usual => return Err(ConnectionError::Idle(usual)),
                 None => {}
             }
@@ -358,6 +365,7 @@ impl RequestReader<'_> {
 
 async fn write_responses(
     queue: &RequestQueue<QueuedRequest>,
+    share: &shares::ShareConnection,
     to: ConnectionWriter,
     context: &KafkaContext,
     addresses: ConnectionAddresses,
@@ -378,7 +386,7 @@ async fn write_responses(
             }
         };
         let mut response =
-            pin!(respond(context, addresses, work, &mut timer, &mut refused, &mut fetches));
+            pin!(respond(context, addresses, work, &mut timer, &mut refused, &mut fetches, share));
         let response = match poll!(&mut response) {
             Poll::Ready(response) => response,
             Poll::Pending => {
@@ -399,6 +407,7 @@ async fn respond(
     timer: &mut RequestTimer,
     refused: &mut produce::RefusedBatches,
     fetches: &mut fetch::FetchState,
+    share: &shares::ShareConnection,
 ) -> Result<Option<KafkaResponse>, CloseReason> {
     match work {
         QueuedWork::Produce(pending) => pending.wait(context, addresses, timer, refused).await,
@@ -407,7 +416,9 @@ async fn respond(
         }
         QueuedWork::Share(request) => {
             let fetch::FetchState { share_session, turn, .. } = fetches;
-            Box::pin(shares::fetch::handle(context, &request, share_session, turn)).await.map(Some)
+            Box::pin(shares::fetch::handle(context, &request, share_session, turn, share))
+                .await
+                .map(Some)
         }
         QueuedWork::Other(handle, request) => handle(context, addresses, &request).await.map(Some),
         QueuedWork::Answered(response) => Ok(Some(response)),

@@ -30,6 +30,15 @@ pub(super) fn of_group(caller: &Caller, name: &str) -> i32 {
     bit_set(caller, &[Read, Delete, Describe], ResourceType::Group, name)
 }
 
+pub(super) fn of_share_group(caller: &Caller, name: &str) -> i32 {
+    bit_set(
+        caller,
+        &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
+        ResourceType::Group,
+        name,
+    )
+}
+
 fn bit_set(caller: &Caller, operations: &[Operation], resource: ResourceType, name: &str) -> i32 {
     let allowed = operations.iter().filter(|operation| caller.may(**operation, resource, name));
     allowed.fold(0, |bits, operation| bits | 1 << (FIRST_CODE + *operation as u32))

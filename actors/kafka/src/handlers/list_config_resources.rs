@@ -32,10 +32,13 @@ pub(crate) async fn handle(
     };
     let mut resources = Vec::from_iter(is_wanted(TOPIC).then_some(logs).into_iter().flatten());
     resources.extend(is_wanted(BROKER).then_some(nodes).into_iter().flatten());
-    let groups =
-        if is_wanted(GROUP) { request.shares(context).list(false).await } else { Ok(Vec::new()) };
+    let groups = if is_wanted(GROUP) {
+        request.shares(context).list_configured().await
+    } else {
+        Ok(Vec::new())
+    };
     let error = if groups.is_ok() { error } else { REQUEST_TIMED_OUT };
-    resources.extend(groups.into_iter().flatten().map(|group| (GROUP, group.name)));
+    resources.extend(groups.into_iter().flatten().map(|name| (GROUP, name)));
     let mut out = WireWriter::new(true, 64);
     out.i32(0); // throttle time
     out.error_code(error);

@@ -2,12 +2,14 @@
 
 pub(crate) mod admin;
 pub(crate) mod configs;
+mod connection;
 pub(crate) mod fetch;
 pub(crate) mod heartbeat;
 pub(crate) mod offsets;
 pub(crate) mod request;
 mod session;
 
+pub(crate) use connection::ShareConnection;
 pub(crate) use session::ShareFetchSession;
 
 use crate::context::KafkaContext;

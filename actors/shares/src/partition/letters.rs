@@ -47,7 +47,7 @@ impl RunningQueue {
             self.letters.failure = None;
             return self.queue.drop_dying(now);
         };
-        let (target, dying) = (target.clone(), self.queue.letters_due(LETTERS_MAX));
+        let (target, dying) = (target.clone(), self.queue.letters_due(now, LETTERS_MAX));
         if dying.is_empty() {
             return;
         }
@@ -71,7 +71,7 @@ impl RunningQueue {
     pub(super) fn letters_written(&mut self, result: Result<Vec<LetterResult>, ApiError>) {
         for letter in self.letters.finish(result).into_iter().flatten() {
             match letter {
-                LetterResult::Written(offset) => self.queue.bury(offset),
+                LetterResult::Written(offset) => self.queue.bury(self.shares.now(), offset),
                 LetterResult::Expired(offset) => self.queue.expire_dying(self.shares.now(), offset),
             }
         }

@@ -1,8 +1,8 @@
 //! Loads the state of a queue from its shard, and writes it there. A write is repeated until the shard takes or fences it.
 
 use super::{Activity, Event, QueueKey, Reply, RunningQueue};
+use crate::memory::ByUse;
 use crate::queue::Queue;
-use crate::queue::stored::QueueState;
 use crate::settings::ShareSettings;
 use crate::shard::orders::{GroupOrder, QueueOrder, ShardReply};
 use crate::shard::queues::KEYS_PER_MESSAGE;
@@ -21,7 +21,7 @@ type WaitingReplies = Vec<(Reply<u64>, u64)>;
 
 pub(super) struct StateWrites {
     pub(super) activity: Activity,
-    pub(super) is_shard_full: bool,
+    pub(super) is_shard_full: ByUse<bool>,
     /// The position after the last order that was made.
     position: WritePosition,
     /// The orders of the current round, and the replies that follow them.
@@ -56,7 +56,7 @@ impl RunningQueue {
         };
         records.confirm_leadership(id).await?;
         let watermarks = records.watermarks(id)?;
-        let end = unchanged_end(shares, id, &state).await?;
+        let end = shares.unchanged_end(id, state.log, state.epoch).await?;
         let mut queue = Queue::load(ShareSettings::parse(&group.settings)?, &state, end);
         let mut from = Some(0);
         while let Some(offset) = from {
@@ -68,9 +68,12 @@ impl RunningQueue {
             from = keys.last().filter(|_| keys.len() == KEYS_PER_MESSAGE).map(|(last, _)| last + 1);
             keys.into_iter().for_each(|(offset, parked)| queue.load_parked(offset, parked));
         }
+        if shares.may_have_skipped_offsets(id, state.epoch, &watermarks) {
+            queue.skip_to(watermarks.log_start.0);
+        }
         let writes = StateWrites {
             activity: Activity::default(),
-            is_shard_full: false,
+            is_shard_full: ByUse::default(),
             position,
             orders: VecDeque::new(),
             replies: Vec::new(),
@@ -154,7 +157,7 @@ impl RunningQueue {
             }
             Some(_) => return Err(unexpected_reply()),
         };
-        if writes.is_shard_full && self.queue.delayed() > 0 {
+        if writes.is_shard_full.unfinished && self.queue.delayed() > 0 {
             writes.check_at = writes.check_at.min(Instant::now() + FULL_SHARD_CHECK_INTERVAL);
         }
         writes.orders.pop_front();
@@ -168,18 +171,4 @@ impl RunningQueue {
 
 fn queue_order(log: &str, id: PartitionId, order: QueueOrder) -> GroupOrder {
     GroupOrder::Queue { log: log.to_owned(), partition: id.partition.0, order }
-}
-
-/// The offset before which the partition has the records that the state means. A recovery or a restore can give
-/// later offsets to new records, and so can a new log with the same name.
-async fn unchanged_end(
-    shares: &Shares,
-    id: PartitionId,
-    state: &QueueState,
-) -> Result<u64, ApiError> {
-    let end = match state.log == id.log {
-        true => shares.shen.records().epoch_end(id, state.epoch).await?.map(|(_, end)| end),
-        false => shares.shen.view().directory().inherited_end(id, state.log),
-    };
-    Ok(end.unwrap_or_default().0)
 }

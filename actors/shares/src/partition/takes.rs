@@ -5,13 +5,15 @@ use super::{Activity, Event, Reply, RunningQueue};
 use crate::queue::schedule::Schedule;
 use crate::queue::{LockOwner, Queue, QueueTime};
 use crate::worker::{LockedRange, TakeLimits, TakenRecords};
-use pyralog_model::{ApiError, IndexedBatch};
+use pyralog_model::{ApiError, BATCH_HEADER_BYTES, IndexedBatch};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long a take that has records waits for further reads.
 const LINGER: Duration = Duration::from_millis(20);
+/// What a range of locked offsets adds to a response.
+const RANGE_BYTES: usize = 20;
 
 pub(crate) struct TakeOrder {
     pub(crate) owner: LockOwner,
@@ -40,6 +42,8 @@ pub(super) struct Takes {
 struct Selection<'a> {
     batch: Option<&'a IndexedBatch>,
     positions: Vec<usize>,
+    /// Its only record exceeds the limit of the take without compression.
+    is_too_large: bool,
 }
 
 /// What `fill` needs to know about the log.
@@ -72,7 +76,7 @@ impl RunningQueue {
     /// True if a take would get a record, or would begin a read.
     pub(super) fn may_have_records(&self) -> bool {
         let has_unread = self.queue.may_read() && self.queue.next() < self.end();
-        (has_unread || self.queue.offer().is_some())
+        (has_unread || self.queue.offer().is_some_and(|it| it.offset < self.end()))
             && self.takes.reading.may_start()
             && self.writes.activity.error().is_none()
     }
@@ -181,8 +185,9 @@ fn fill<'a>(
             }
             continue;
         };
-        // Clients expect ascending offsets.
+        // Clients expect ascending offsets. An offer can follow the end after a change of the isolation.
         if offer.is_alone && has_records
+            || offer.offset >= log.end
             || taken.ranges.last().is_some_and(|it| offer.offset <= it.last)
         {
             break;
@@ -191,15 +196,20 @@ fn fill<'a>(
             None => return Ok(Some(offer.offset)),
             Some(Lookup::AbsentUntil(end)) => queue.remove_absent(now, offer.offset..end),
             Some(Lookup::Record(batch, position)) => {
-                let bytes = taken.bytes + batch.record_bytes(position);
+                let follows = taken
+                    .ranges
+                    .last()
+                    .is_some_and(|it| (it.last + 1, it.attempt) == (offer.offset, offer.attempt));
+                let bytes = taken.bytes
+                    + batch.record_bytes(position)
+                    + if selection.is_of(batch) { 0 } else { BATCH_HEADER_BYTES }
+                    + if follows { 0 } else { RANGE_BYTES };
                 if has_records && bytes > order.limits.bytes_max {
                     break;
                 }
                 let attempt = queue.lock(now, offer.offset, order.owner);
                 match taken.ranges.last_mut() {
-                    Some(range) if (range.last + 1, range.attempt) == (offer.offset, attempt) => {
-                        range.last += 1
-                    }
+                    Some(range) if follows => range.last += 1,
                     _ => taken.ranges.push(LockedRange {
                         first: offer.offset,
                         last: offer.offset,
@@ -209,15 +219,24 @@ fn fill<'a>(
                 (taken.records, taken.bytes, taken.is_alone) =
                     (taken.records + 1, bytes, offer.is_alone);
                 selection.add(batch, position, taken);
+                selection.is_too_large = bytes > order.limits.bytes_max;
             }
         }
+    }
+    // The marker after the last record must not count as waiting.
+    while let Some(Lookup::AbsentUntil(end)) = look_up(queue.next()) {
+        queue.skip_to(end);
     }
     Ok(None)
 }
 
 impl<'a> Selection<'a> {
+    fn is_of(&self, batch: &IndexedBatch) -> bool {
+        self.batch.is_some_and(|it| std::ptr::eq(it, batch))
+    }
+
     fn add(&mut self, batch: &'a IndexedBatch, position: usize, taken: &mut TakenRecords) {
-        if self.batch.is_none_or(|it| !std::ptr::eq(it, batch)) {
+        if !self.is_of(batch) {
             self.move_to(taken);
             self.batch = Some(batch);
         }
@@ -225,7 +244,13 @@ impl<'a> Selection<'a> {
     }
 
     fn move_to(&mut self, taken: &mut TakenRecords) {
-        taken.batches.extend(self.batch.take().map(|batch| batch.cut(&self.positions)));
-        self.positions.clear();
+        let Some(batch) = self.batch.take() else { return };
+        let cut = batch.cut(&std::mem::take(&mut self.positions));
+        let whole = self.is_too_large.then(|| {
+            let records =
+                std::iter::successors(batch.find(0), |(_, offset)| batch.find(offset + 1));
+            batch.cut(&Vec::from_iter(records.map(|(position, _)| position)))
+        });
+        taken.batches.push(whole.filter(|it| it.len() < cut.len()).unwrap_or(cut));
     }
 }

@@ -19,7 +19,7 @@ impl Queue {
         let next = if keeps_all { state.next } else { state.next.min(unchanged_end) };
         let mut queue = Queue {
             settings,
-            is_memory_full: false,
+            is_memory_full: Default::default(),
             next,
             active: BTreeMap::new(),
             available: BTreeSet::new(),

@@ -16,19 +16,17 @@ pub(crate) enum Schedule {
 }
 
 impl Schedule {
-    /// `retention_ms` is the age at which the log removes records.
+    /// `retention_ms` is the age at which the log removes records. The timestamp of a record does not show its age there.
     pub(crate) fn of(record: &Record, now_ms: i64, retention_ms: Option<u64>) -> Schedule {
         let Some(header) = record.headers.iter().rfind(|it| it.key == DELIVER_AT_HEADER) else {
             return Schedule::Now;
         };
         let due_ms = || str::from_utf8(header.value.as_deref()?).ok()?.trim().parse::<i64>().ok();
-        let written_ms = if record.timestamp < 0 { now_ms } else { record.timestamp };
         match due_ms().filter(|it| TIMES_MS.contains(it)) {
             None => Schedule::Never(DeathCause::TimeInvalid),
             Some(due_ms) if due_ms <= now_ms => Schedule::Now,
             Some(due_ms)
-                if retention_ms
-                    .is_some_and(|it| written_ms.saturating_add_unsigned(it) < due_ms) =>
+                if retention_ms.is_some_and(|it| now_ms.saturating_add_unsigned(it) < due_ms) =>
             {
                 Schedule::Never(DeathCause::TimeAfterRetention)
             }

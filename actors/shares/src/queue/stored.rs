@@ -44,7 +44,9 @@ pub(crate) struct QueueCounts {
     pub(crate) dropped: u64,
     /// Unfinished offsets that the log has removed.
     pub(crate) expired: u64,
-    /// When a record was last dropped or expired, in milliseconds since 1970.
+    /// Dead letters that a retry omits, because the queue had no room for their offsets.
+    pub(crate) forgotten: u64,
+    /// When a record was last dropped, expired or forgotten, in milliseconds since 1970.
     pub(crate) last_loss_ms: i64,
 }
 

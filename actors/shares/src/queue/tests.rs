@@ -211,13 +211,13 @@ impl History {
     }
 
     fn write_letters(&mut self, percent: u64) {
-        for letter in self.queue.letters_due(3) {
+        for letter in self.queue.letters_due(self.now(), 3) {
             if self.random.chance(percent) {
                 let record = &mut self.records[letter.offset as usize];
                 (record.is_handled, record.is_rejected) = (true, true);
                 // A crash may follow the letter.
                 if self.random.chance(percent) {
-                    self.queue.bury(letter.offset);
+                    self.queue.bury(self.now(), letter.offset);
                 }
             }
         }
@@ -340,7 +340,7 @@ fn a_header_is_a_time_in_milliseconds() {
     ] {
         let headers =
             vec![RecordHeader { key: "pyralog.deliver.at".to_owned(), value: Some(value.into()) }];
-        let record = Record { offset_delta: 0, timestamp: NOW_MS, key: None, value: None, headers };
+        let record = Record { offset_delta: 0, timestamp: 0, key: None, value: None, headers };
         assert_eq!(Schedule::of(&record, NOW_MS, Some(60_000)), expected, "{value}");
     }
 }

@@ -3,11 +3,12 @@
 use super::members::{ShareHeartbeat, ShareHeartbeatResult};
 use super::records::{StoredShareGroup, WritePosition};
 use crate::admin::SettingChanges;
+use crate::memory::ByUse;
 use crate::queue::stored::{Parked, ParkedChanges, QueueCounts, QueueState};
 use pyralog_access::StoredCaller;
 use pyralog_api::ShareMember;
 use pyralog_cluster::{CallServiceId, NodeRequest};
-use pyralog_model::{ApiError, LogNumber};
+use pyralog_model::{ApiError, LeaderEpoch, LogNumber};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -23,7 +24,7 @@ impl NodeRequest for ShardRequest {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum ShardOrder {
-    /// The reply is `Groups`, with all groups that exist.
+    /// The reply is `Groups`, also with those that only have settings.
     List {
         with_queues: bool,
     },
@@ -97,10 +98,10 @@ pub(crate) enum ShardReply {
     Parked(Vec<(u64, Parked)>),
     Current {
         group: StoredShareGroup,
-        is_memory_full: bool,
+        is_memory_full: ByUse<bool>,
     },
     Written {
-        is_memory_full: bool,
+        is_memory_full: ByUse<bool>,
     },
 }
 
@@ -119,6 +120,7 @@ pub(crate) struct QueueReport {
     pub(crate) log: String,
     pub(crate) partition: u32,
     pub(crate) log_number: LogNumber,
+    pub(crate) epoch: LeaderEpoch,
     pub(crate) next: u64,
     /// The first offset that is neither finished nor dead.
     pub(crate) start: u64,
@@ -130,6 +132,18 @@ pub(crate) struct QueueReport {
     pub(crate) dying: u64,
     pub(crate) dead: u64,
     pub(crate) counts: QueueCounts,
+}
+
+impl QueueReport {
+    /// The offsets from `end` on mean other records now.
+    pub(crate) fn lower_to(&mut self, end: u64) {
+        if end <= self.start {
+            (self.due, self.delayed, self.dying) = (0, 0, 0);
+        }
+        self.dead = self.dead.min(end);
+        (self.next, self.start, self.first_due) =
+            (end, self.start.min(end), self.first_due.min(end));
+    }
 }
 
 impl ShardOrder {

@@ -3,10 +3,11 @@
 use super::orders::{QueueOrder, QueueReport, ShardReply};
 use super::records::{QueueGeneration, StateKey, StateRecord, StoredQueue, WritePosition};
 use super::state::{ShardState, does_not_read};
+use crate::memory::ByUse;
 use crate::queue::QueueTime;
 use crate::queue::stored::{Parked, QueueState};
 use pyralog_bugs::ClusterBug;
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, LogNumber};
 use std::collections::BTreeMap;
 
 /// The most parked records in one reply or write.
@@ -24,15 +25,18 @@ pub(super) struct ParkedKeys {
     /// The generations without a queue. Their keys are deleted in the background.
     abandoned: Vec<QueueGeneration>,
     pub(super) last_generation: QueueGeneration,
+    dead: usize,
 }
 
 impl ParkedKeys {
     pub(super) fn set(&mut self, generation: QueueGeneration, offset: u64, parked: Option<Parked>) {
         let keys = self.by_generation.entry(generation).or_default();
-        match parked {
+        let old = match parked {
             Some(parked) => keys.insert(offset, parked),
             None => keys.remove(&offset),
         };
+        self.dead += usize::from(parked == Some(Parked::DEAD));
+        self.dead -= usize::from(old == Some(Parked::DEAD));
         if keys.is_empty() {
             self.by_generation.remove(&generation);
         }
@@ -57,11 +61,12 @@ impl ParkedKeys {
         partition: u32,
         queue: &StoredQueue,
     ) -> QueueReport {
-        let QueueState { log: log_number, next, ref unfinished, counts, .. } = queue.state;
+        let QueueState { log: log_number, epoch, next, ref unfinished, counts } = queue.state;
         let mut report = QueueReport {
             log: log.to_owned(),
             partition,
             log_number,
+            epoch,
             next,
             start: next,
             first_due: next,
@@ -102,8 +107,41 @@ impl ParkedKeys {
 }
 
 impl ShardState {
-    pub(crate) fn bytes(&self) -> usize {
-        self.parked.by_generation.values().map(BTreeMap::len).sum::<usize>() * KEY_BYTES
+    pub(crate) fn bytes(&self) -> ByUse<usize> {
+        let keys: usize = self.parked.by_generation.values().map(BTreeMap::len).sum();
+        ByUse {
+            unfinished: (keys - self.parked.dead) * KEY_BYTES,
+            dead: self.parked.dead * KEY_BYTES,
+        }
+    }
+
+    /// Deletes the queues whose partitions have been deleted for this long. `is_deleted` gets log, number and partition.
+    pub(crate) fn forget_deleted(
+        &mut self,
+        now: QueueTime,
+        delay_ms: i64,
+        is_deleted: impl Fn(&str, LogNumber, u32) -> bool,
+    ) {
+        let earlier = std::mem::take(&mut self.deleted_since_ms);
+        for (name, group) in &mut self.groups {
+            for (log, queues) in &mut group.logs {
+                queues.retain(|partition, queue| {
+                    if !is_deleted(log, queue.state.log, *partition) {
+                        return true;
+                    }
+                    let since_ms =
+                        earlier.get(&queue.generation).copied().unwrap_or(now.monotonic_ms);
+                    if now.monotonic_ms - since_ms < delay_ms {
+                        self.deleted_since_ms.insert(queue.generation, since_ms);
+                        return true;
+                    }
+                    self.unsaved
+                        .push(StateKey::Queue(name.clone(), log.clone(), *partition).deleted());
+                    self.parked.abandon(queue.generation);
+                    false
+                });
+            }
+        }
     }
 
     /// Deletes some keys of deleted or reset queues.

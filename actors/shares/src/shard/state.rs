@@ -6,8 +6,9 @@
 use super::members::{FindLog, Members, ShareHeartbeat, ShareHeartbeatResult, silence_ms_max};
 use super::orders::{GroupOrder, GroupReport, ShardOrder, ShardReply};
 use super::queues::{LogQueues, ParkedKeys};
-use super::records::{StateKey, StateRecord, StoredShareGroup};
+use super::records::{QueueGeneration, StateKey, StateRecord, StoredShareGroup};
 use crate::admin::SettingChanges;
+use crate::memory::ByUse;
 use crate::queue::QueueTime;
 use crate::queue::stored::QueueState;
 use crate::settings::{DEAD_LOG_KEY, ShareSettings, invalid};
@@ -36,7 +37,9 @@ pub(crate) struct ShardState {
     pub(super) groups: BTreeMap<String, ShareGroup>,
     pub(super) parked: ParkedKeys,
     pub(super) loaded_ms: i64,
-    pub(crate) is_memory_full: bool,
+    pub(crate) is_memory_full: ByUse<bool>,
+    /// Since when the partitions of these queues are known to be deleted.
+    pub(super) deleted_since_ms: BTreeMap<QueueGeneration, i64>,
     pub(crate) unsaved: Vec<StateRecord>,
 }
 
@@ -68,9 +71,8 @@ impl ShardState {
         let (name, order) = match order {
             ShardOrder::Group(name, order) => (name, order),
             ShardOrder::List { with_queues } => {
-                let existing = self.groups.iter().filter(|(_, group)| group.stored.exists);
                 return Ok(ShardReply::Groups(
-                    existing.map(|(name, _)| self.report(now, name, with_queues)).collect(),
+                    self.groups.keys().map(|name| self.report(now, name, with_queues)).collect(),
                 ));
             }
         };
@@ -93,7 +95,10 @@ impl ShardState {
             }
             GroupOrder::Delete { keeps_settings } => self.delete(&name, keeps_settings)?,
             GroupOrder::Subscribe { log, .. } if self.group(&name)?.logs.contains_key(&log) => {}
-            GroupOrder::Subscribe { log, starts } => self.set_starts(&name, log, starts)?,
+            GroupOrder::Subscribe { log, starts } => {
+                self.make_room_for_log(&name, find_log)?;
+                self.set_starts(&name, log, starts)?;
+            }
             GroupOrder::Reset { log, starts } => {
                 self.check_is_empty(&name)?;
                 self.set_starts(&name, log, starts)?;
@@ -219,6 +224,19 @@ impl ShardState {
         }
     }
 
+    /// A group keeps the names of deleted logs, so that new logs with these names begin at offset 0. At the limit, one must go.
+    fn make_room_for_log(&mut self, name: &str, find_log: FindLog<'_>) -> Result<(), ApiError> {
+        let logs = &mut self.group(name)?.logs;
+        if logs.len() >= LOGS_MAX
+            && let Some((log, queues)) = logs
+                .extract_if(.., |log, queues| queues.is_empty() && find_log(log).is_none())
+                .next()
+        {
+            self.delete_log(name, log, queues);
+        }
+        Ok(())
+    }
+
     fn set_starts(
         &mut self,
         name: &str,
@@ -334,7 +352,7 @@ pub(super) fn does_not_read(name: &str, log: &str) -> ApiError {
     )
 }
 
-fn own_letters(name: &str, log: &str) -> ApiError {
+pub(crate) fn own_letters(name: &str, log: &str) -> ApiError {
     invalid(format!(
         "share group '{name}' cannot both read the log '{log}' and write its dead letters there"
     ))

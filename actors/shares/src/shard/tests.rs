@@ -1,3 +1,5 @@
+//! The state of a shard through failovers, and the bytes of its records.
+
 use super::members::{MEMBERS_MAX, ShareHeartbeat, ShareHeartbeatResult};
 use super::orders::{GroupOrder, GroupReport, QueueOrder, ShardOrder, ShardReply};
 use super::records::{StateRecord, WritePosition};
@@ -181,6 +183,35 @@ fn a_new_leader_waits_for_the_members_before_it_resets_a_group() {
     assert_eq!(reset(&mut shard), Err(ErrorCode::GroupNotEmpty));
     shard.state.tick(time(45_001));
     assert_eq!(reset(&mut shard), Ok(ShardReply::Done));
+}
+
+#[test]
+fn the_queues_of_a_deleted_log_go_after_the_delay_and_its_name_at_the_limit() {
+    let mut shard = TestShard::new();
+    shard.queue(QueueOrder::Load { writer: 1 }).unwrap();
+    shard.write(1, 1, 10).unwrap();
+    for (now_ms, is_deleted, queues) in
+        [(0, true, 1), (9, false, 1), (10, true, 1), (19, true, 1), (20, true, 0)]
+    {
+        shard.state.forget_deleted(time(now_ms), 10, |_, _, _| is_deleted);
+        assert_eq!(shard.report().queues.len(), queues, "{now_ms}");
+    }
+    shard.state.sweep();
+    assert_eq!(
+        (shard.report().logs, shard.state.bytes()),
+        (vec!["jobs".to_owned()], Default::default())
+    );
+    for number in 0..ShareHeartbeat::LOGS_MAX {
+        let order = ShardOrder::Group(
+            "g".into(),
+            GroupOrder::Subscribe { log: number.to_string(), starts: Vec::new() },
+        );
+        shard
+            .state
+            .handle(time(20), order, &|log| (log != "jobs").then_some(([0; 16], 1)))
+            .unwrap();
+    }
+    assert!(!shard.report().logs.contains(&"jobs".to_owned()));
 }
 
 /// Each line has a key and a value in hexadecimal.

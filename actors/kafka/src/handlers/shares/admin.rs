@@ -2,7 +2,7 @@
 
 use super::{coordinator_error, session_for, topic_id, write_error};
 use crate::context::KafkaContext;
-use crate::handlers::authorized_operations::{if_requested, of_group};
+use crate::handlers::authorized_operations::{if_requested, of_share_group};
 use crate::handlers::consumer_group_describe;
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
@@ -40,7 +40,7 @@ pub(crate) async fn describe(
         out.string("simple"); // assignor
         out.count(members.len());
         members.iter().for_each(|member| write_member(context, member, &mut out));
-        out.i32(if_requested(include_operations, || of_group(&request.caller, name)));
+        out.i32(if_requested(include_operations, || of_share_group(&request.caller, name)));
         out.end_struct();
     }
     out.end_struct();

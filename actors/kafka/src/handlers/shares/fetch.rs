@@ -4,7 +4,7 @@ use super::request::{
     FetchLimits, RENEWAL_SINCE, SessionPartition, ShareRequest, acknowledgements,
 };
 use super::session::{FINAL_EPOCH, ShareFetchSession};
-use super::write_error;
+use super::{ShareConnection, write_error};
 use crate::context::KafkaContext;
 use crate::handlers::fetch::QuotaTurn;
 use crate::handlers::partition_id;
@@ -46,6 +46,7 @@ pub(crate) async fn handle(
     request: &KafkaRequest,
     slot: &mut Option<ShareFetchSession>,
     turn: &mut QuotaTurn,
+    connection: &ShareConnection,
 ) -> Result<KafkaResponse, CloseReason> {
     let body = ShareRequest::read(request)?;
     let (mut acknowledged, mut fetched, mut lock) =
@@ -58,7 +59,11 @@ pub(crate) async fn handle(
         });
         let fetching = async {
             match limits {
-                Some(limits) => fetch(context, request, session, limits, turn).await,
+                Some(limits) => tokio::select! {
+                    biased;
+                    () = connection.closed() => Fetched::default(),
+                    fetched = fetch(context, request, session, limits, turn) => fetched,
+                },
                 None => Fetched::default(),
             }
         };
@@ -67,6 +72,7 @@ pub(crate) async fn handle(
         session.lock =
             fetched.partitions.values().flatten().next().map_or(session.lock, |it| it.lock);
         lock = session.lock;
+        connection.set_lock_time(lock);
         if body.session_epoch == FINAL_EPOCH {
             *slot = None;
         }

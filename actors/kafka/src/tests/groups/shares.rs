@@ -1,5 +1,6 @@
 //! Share sessions, and the errors of acknowledgements.
 
+use crate::settings::KafkaSettings;
 use crate::tests::client::Client;
 use crate::tests::harness::Harness;
 use crate::tests::requests::{batch, text, topic_name};
@@ -8,6 +9,8 @@ use kafka_protocol::messages::share_fetch_request::{
 };
 use kafka_protocol::messages::*;
 use pyralog_model::BatchHeader;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 struct Worker {
@@ -106,6 +109,22 @@ async fn a_bad_acknowledgement_changes_nothing_and_a_closed_connection_releases_
     assert_eq!(first.fetch(0, &[]).await.0, 123);
     first.client = harness.connect().await;
     assert_eq!(first.fetch(0, &[]).await.0, 122);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_busy_worker_keeps_its_connection_and_a_closed_one_uses_no_attempt() {
+    let idle_timeout = Duration::from_secs(1);
+    let harness = Harness::with(KafkaSettings { idle_timeout, ..KafkaSettings::default() }).await;
+    harness.with_log("jobs", 1).await;
+    let mut busy = Worker::join(&harness).await;
+    harness.connect().await.append("jobs", batch(&["0"])).await;
+    assert_eq!(busy.fetch(1, &[]).await, (0, 0, vec![(0, 0, 1)]));
+    let mut gone = Worker::join(&harness).await;
+    assert!(timeout(idle_timeout * 3 / 2, gone.fetch(1, &[])).await.is_err());
+    drop(gone);
+    sleep(idle_timeout / 2).await;
+    harness.connect().await.append("jobs", batch(&["1"])).await;
+    assert_eq!(busy.fetch(1, &[(0, 0, &[1])]).await, (0, 0, vec![(1, 1, 1)]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,0 +1,46 @@
+//! Says which offsets of a stored state still mean the same records.
+
+use crate::shares::Shares;
+use pyralog_model::{ApiError, Durability, LeaderEpoch, LogNumber, PartitionId};
+use pyralog_shen::Watermarks;
+
+impl Shares {
+    /// The offset before which a partition has the records that it had in this log and epoch. A recovery or a restore
+    /// can give later offsets to new records, and so can a new log with the same name.
+    pub(crate) async fn unchanged_end(
+        &self,
+        id: PartitionId,
+        log: LogNumber,
+        epoch: LeaderEpoch,
+    ) -> Result<u64, ApiError> {
+        let epoch_end = async || {
+            Ok::<_, ApiError>(
+                self.all_nodes.records().epoch_end(id, epoch).await?.map(|(_, end)| end.0),
+            )
+        };
+        if log == id.log {
+            return Ok(epoch_end().await?.unwrap_or(0));
+        }
+        // A restored log keeps the epochs of its records, so it also shows the losses of its source.
+        let inherited = self.shen.view().directory().inherited_end(id, log);
+        match inherited {
+            Some(end) => Ok(epoch_end().await?.unwrap_or(u64::MAX).min(end.0)),
+            None => Ok(0),
+        }
+    }
+
+    /// A log in memory skips offsets at a restart. They never had records, so they have not expired.
+    pub(crate) fn may_have_skipped_offsets(
+        &self,
+        id: PartitionId,
+        since: LeaderEpoch,
+        now: &Watermarks,
+    ) -> bool {
+        since != now.epoch
+            && self
+                .shen
+                .view()
+                .log_by_number(id.log)
+                .is_ok_and(|it| it.settings.durability == Durability::Memory)
+    }
+}
