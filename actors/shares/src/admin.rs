@@ -94,8 +94,16 @@ impl Shares {
             GroupOrder::Create(settings.map(|(changes, author)| (changes, author.to_stored()))),
         )
         .await?;
-        // A deletion may have released the name meanwhile.
-        self.names.set_reserved(group, true).await
+        self.keep_name(group).await
+    }
+
+    /// Reserves the name of a new group again, because a deletion may have released it. A consumer group that was quicker keeps it.
+    async fn keep_name(&self, group: &str) -> Result<(), ApiError> {
+        let reserved = self.names.set_reserved(group, true).await;
+        if reserved.as_ref().is_err_and(|it| it.code == ErrorCode::GroupExists) {
+            self.order(group, GroupOrder::Delete { keeps_settings: true }).await?;
+        }
+        reserved
     }
 
     /// The group need not exist yet.
@@ -164,10 +172,7 @@ impl Shares {
         }
         match self.names.set_reserved(group, false).await {
             Err(error) if error.code == ErrorCode::GroupNotFound => deleted.map(drop),
-            Ok(()) if self.report(group, false).await?.stored.exists => {
-                // It was created again meanwhile.
-                self.names.set_reserved(group, true).await
-            }
+            Ok(()) if self.report(group, false).await?.stored.exists => self.keep_name(group).await,
             released => released,
         }
     }

@@ -8,7 +8,7 @@ use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 use pyralog_api::{ShareGroupDetails, SharePartition};
 use pyralog_model::{ApiError, Offset, PartitionId};
-use pyralog_shen::Watermarks;
+use pyralog_shen::{Watermarks, is_epoch_gap};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -183,16 +183,19 @@ impl Shares {
     ) -> BTreeSet<QueueKey> {
         let deadline = Instant::now() + LOOKUP_TIMEOUT;
         let older = all.iter_mut().flatten().filter(|(key, it)| {
-            it.next > 0
-                && ends
-                    .get(&key.id)
-                    .is_some_and(|ends| (key.id.log, ends.epoch) != (it.log_number, it.epoch))
+            let may_have_lost = |ends: &Watermarks| {
+                key.id.log != it.log_number || is_epoch_gap(it.epoch, ends.epoch)
+            };
+            it.next > 0 && ends.get(&key.id).is_some_and(may_have_lost)
         });
         let checks = Vec::from_iter(older.map(|(key, stored)| async move {
             let end = self.unchanged_end(key.id, stored.log_number, stored.epoch);
             let Ok(Ok(end)) = timeout_at(deadline, end).await else { return Some(key.clone()) };
             if end < stored.next {
                 stored.lower_to(end);
+            }
+            // The state of another log must stay, because that log may be restored.
+            if stored.log_number == key.id.log {
                 let _ =
                     timeout_at(deadline, self.ask_leader(key.id, LeaderOrder::Start(key.clone())))
                         .await;
@@ -241,11 +244,11 @@ impl Shares {
         let may_have_skipped =
             ends.is_some_and(|it| self.may_have_skipped_offsets(id, stored.epoch, it));
         let removed = if may_have_skipped { 0 } else { log_start.saturating_sub(next) };
-        let has_recent_loss =
-            removed > 0 || self.clock.wall().0 - counts.last_loss_ms < LOSS_WARNING_MS;
-        let forgotten = (has_recent_loss && counts.forgotten > 0).then(|| {
+        let is_recent = |time_ms: i64| self.clock.wall().0 - time_ms < LOSS_WARNING_MS;
+        let has_recent_loss = removed > 0 || is_recent(counts.last_loss_ms);
+        let forgotten = is_recent(counts.last_forgotten_ms).then(|| {
             format!(
-                "a retry omits {} dead records, because the partition or share_memory had no room for them; produce their dead letters again",
+                "a retry omits {} dead records in total, because the partition or share_memory had no room for them; only their dead letters remain",
                 counts.forgotten
             )
         });

@@ -328,7 +328,7 @@ impl Queue {
             self.set_key(offset, Some(Parked::DEAD));
         } else if may_return {
             self.counts.forgotten += 1;
-            self.counts.last_loss_ms = now.wall.latest.0;
+            self.counts.last_forgotten_ms = now.wall.latest.0;
         }
     }
 

@@ -16,7 +16,7 @@ use crate::memory::MemoryShare;
 use crate::shares::Shares;
 use orders::{ShardOrder, ShardReply};
 use pyralog_behaviour::Vitals;
-use pyralog_model::{ApiError, BatchBuilder, Offset};
+use pyralog_model::{ApiError, BatchBuilder, Offset, PartitionId};
 use pyralog_shen::{FencedAppendError, LedPartition};
 use records::StateRecord;
 use replay::ShardReplay;
@@ -135,11 +135,16 @@ impl RunningShard<'_> {
         let (view, directory) = (self.shares.shen.view(), self.shares.shen.view().directory());
         let delay = view.tier().map_or(Duration::ZERO, |tier| tier.delete_delay.saturating_mul(2));
         let delay_ms = delay.max(QUEUE_CHECK_INTERVAL).as_millis().try_into().unwrap_or(i64::MAX);
-        self.state.forget_deleted(self.shares.now(), delay_ms, |log, number, partition| {
+        self.state.forget_deleted(self.shares.now(), delay_ms, |log, partition, state| {
+            let successor = view.log(log).filter(|it| partition < it.partitions);
+            let is_continued = successor.is_some_and(|it| {
+                let id = PartitionId::new(it.number.0, partition);
+                state.next == 0 || directory.inherited_end(id, state.log).is_some()
+            });
             // This node's directory may lack a new log.
-            number < directory.next_log_number()
-                && directory.log_by_number(number).is_none()
-                && view.log(log).is_none_or(|it| it.partitions <= partition)
+            state.log < directory.next_log_number()
+                && directory.log_by_number(state.log).is_none()
+                && !is_continued
         });
     }
 

@@ -107,10 +107,11 @@ impl ShareWorker {
             let order = |reply| {
                 QueueMessage::Take(TakeOrder { owner: self.owner, limits, has_records, reply })
             };
+            // The caller may drop this future after the queue has locked records.
+            self.used.lock().expect("no holder panics").insert(id);
             match call(&mailbox, deadline, order).await {
                 Ok(taken) if taken.ranges.is_empty() => {}
                 Ok(taken) => {
-                    self.used.lock().expect("no holder panics").insert(id);
                     (has_records, deadline) = (true, deadline.min(Instant::now() + LINGER));
                     limits = limits.after(&taken);
                     results.push((id, Ok(taken)));

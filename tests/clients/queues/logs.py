@@ -1,6 +1,7 @@
 """Queues on logs that hide, remove or lose records."""
 
 import shutil
+from datetime import UTC, datetime
 
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
@@ -106,8 +107,13 @@ def a_queue_goes_on_in_a_tiered_log_and_after_restores(site: Site) -> None:
     equal([job["offset"] for job in group.work(198)], list(range(2, 200)))
     group.wait_for(dead=1)
     old.run("backup", "now")
+    until = datetime.now(UTC).isoformat()
     log.delete()
-    old.run("log", "restore", "jobs")
+    # A look at the group must not replace its state by that of a mistaken log.
+    log.create({}, partitions=1)
+    group.wait_for(waiting=0, start=0)
+    log.delete()
+    old.run("log", "restore", "jobs", "--until", until)
     equal([job["offset"] for job in group.work(100)], list(range(200, 300)))
     old.run("backup", "now")
     old.destroy()

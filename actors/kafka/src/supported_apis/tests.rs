@@ -6,8 +6,10 @@ use super::*;
 fn the_codec_agrees_with_the_table() {
     for api in SUPPORTED_APIS {
         let codec = api.key.valid_versions();
-        // The codec lacks version 2 of these requests, and their handler does not use it.
-        let max = if matches!(api.handler, ApiHandler::Share) { 2 } else { codec.max };
+        // The codec lacks the last version of these requests, and their handlers do not use it.
+        let by_hand =
+            [ApiKey::ShareFetch, ApiKey::ShareAcknowledge, ApiKey::DescribeShareGroupOffsets];
+        let max = codec.max + i16::from(by_hand.contains(&api.key));
         assert!(codec.min <= api.min_version && api.max_version <= max, "{:?}", api.key);
         for version in api.min_version..=api.max_version {
             let flexible = api.key.request_header_version(version) == 2;

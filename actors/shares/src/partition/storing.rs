@@ -71,6 +71,9 @@ impl RunningQueue {
         if shares.may_have_skipped_offsets(id, state.epoch, &watermarks) {
             queue.skip_to(watermarks.log_start.0);
         }
+        if (state.log, state.epoch) != (id.log, watermarks.epoch) {
+            queue.mark_changed();
+        }
         let writes = StateWrites {
             activity: Activity::default(),
             is_shard_full: ByUse::default(),

@@ -65,6 +65,11 @@ impl Queue {
         }
     }
 
+    /// Causes a write.
+    pub(crate) fn mark_changed(&mut self) {
+        self.is_changed = true;
+    }
+
     pub(crate) fn is_changed(&self) -> bool {
         self.is_changed
     }

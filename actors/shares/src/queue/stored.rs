@@ -46,7 +46,8 @@ pub(crate) struct QueueCounts {
     pub(crate) expired: u64,
     /// Dead letters that a retry omits, because the queue had no room for their offsets.
     pub(crate) forgotten: u64,
-    /// When a record was last dropped, expired or forgotten, in milliseconds since 1970.
+    pub(crate) last_forgotten_ms: i64,
+    /// When a record was last dropped or expired, in milliseconds since 1970.
     pub(crate) last_loss_ms: i64,
 }
 

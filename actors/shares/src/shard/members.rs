@@ -93,6 +93,10 @@ impl Members {
         self.0.get(member)?.profile.logs.as_ref()
     }
 
+    pub(crate) fn reads(&self, log: &str) -> bool {
+        self.0.values().any(|it| it.profile.logs.as_ref().is_some_and(|logs| logs.contains(log)))
+    }
+
     /// The number of logs that all members name.
     pub(crate) fn subscriptions(&self) -> usize {
         self.0.values().map(|it| it.profile.logs.as_ref().map_or(0, BTreeSet::len)).sum()

@@ -7,7 +7,7 @@ use crate::memory::ByUse;
 use crate::queue::QueueTime;
 use crate::queue::stored::{Parked, QueueState};
 use pyralog_bugs::ClusterBug;
-use pyralog_model::{ApiError, ErrorCode, LogNumber};
+use pyralog_model::{ApiError, ErrorCode};
 use std::collections::BTreeMap;
 
 /// The most parked records in one reply or write.
@@ -115,18 +115,18 @@ impl ShardState {
         }
     }
 
-    /// Deletes the queues whose partitions have been deleted for this long. `is_deleted` gets log, number and partition.
+    /// Deletes the queues whose partitions have been deleted for this long. `is_deleted` gets log, partition and state.
     pub(crate) fn forget_deleted(
         &mut self,
         now: QueueTime,
         delay_ms: i64,
-        is_deleted: impl Fn(&str, LogNumber, u32) -> bool,
+        is_deleted: impl Fn(&str, u32, &QueueState) -> bool,
     ) {
         let earlier = std::mem::take(&mut self.deleted_since_ms);
         for (name, group) in &mut self.groups {
             for (log, queues) in &mut group.logs {
                 queues.retain(|partition, queue| {
-                    if !is_deleted(log, queue.state.log, *partition) {
+                    if !is_deleted(log, *partition, &queue.state) {
                         return true;
                     }
                     let since_ms =

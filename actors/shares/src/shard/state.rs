@@ -55,6 +55,13 @@ impl ShareGroup {
         })
     }
 
+    /// A group keeps the names of deleted logs, so that new logs with these names begin at offset 0. At the limit, one must go.
+    fn unused_log(&self, find_log: FindLog<'_>) -> Option<String> {
+        let mut missing =
+            self.logs.iter().filter(|(log, queues)| queues.is_empty() && find_log(log).is_none());
+        missing.find(|(log, _)| !self.members.reads(log)).map(|(log, _)| log.clone())
+    }
+
     fn reads_own_letters(&self, log: &str) -> bool {
         self.settings.dead_log.as_ref().is_some_and(|it| it.as_str() == log)
     }
@@ -96,12 +103,11 @@ impl ShardState {
             GroupOrder::Delete { keeps_settings } => self.delete(&name, keeps_settings)?,
             GroupOrder::Subscribe { log, .. } if self.group(&name)?.logs.contains_key(&log) => {}
             GroupOrder::Subscribe { log, starts } => {
-                self.make_room_for_log(&name, find_log)?;
-                self.set_starts(&name, log, starts)?;
+                self.set_starts(&name, log, starts, find_log)?
             }
             GroupOrder::Reset { log, starts } => {
                 self.check_is_empty(&name)?;
-                self.set_starts(&name, log, starts)?;
+                self.set_starts(&name, log, starts, find_log)?;
             }
             GroupOrder::Unsubscribe { log } => {
                 self.check_is_empty(&name)?;
@@ -224,37 +230,30 @@ impl ShardState {
         }
     }
 
-    /// A group keeps the names of deleted logs, so that new logs with these names begin at offset 0. At the limit, one must go.
-    fn make_room_for_log(&mut self, name: &str, find_log: FindLog<'_>) -> Result<(), ApiError> {
-        let logs = &mut self.group(name)?.logs;
-        if logs.len() >= LOGS_MAX
-            && let Some((log, queues)) = logs
-                .extract_if(.., |log, queues| queues.is_empty() && find_log(log).is_none())
-                .next()
-        {
-            self.delete_log(name, log, queues);
-        }
-        Ok(())
-    }
-
     fn set_starts(
         &mut self,
         name: &str,
         log: String,
         starts: Vec<(u32, QueueState)>,
+        find_log: FindLog<'_>,
     ) -> Result<(), ApiError> {
         let queues: usize =
             self.groups.values().flat_map(|it| it.logs.values()).map(|it| 1 + it.len()).sum();
         let group = self.group(name)?;
         let is_new = !group.logs.contains_key(&log);
+        let is_full = is_new && group.logs.len() >= LOGS_MAX;
+        let unused = is_full.then(|| group.unused_log(find_log)).flatten();
         if group.reads_own_letters(&log) {
             return Err(own_letters(name, &log));
-        } else if is_new && group.logs.len() >= LOGS_MAX {
+        } else if is_full && unused.is_none() {
             return Err(invalid(format!("a share group reads at most {LOGS_MAX} logs")));
         } else if is_new && queues + starts.len() >= QUEUES_MAX {
             return Err(too_many(QUEUES_MAX, "partitions of share groups"));
         }
         group.logs.entry(log.clone()).or_default();
+        if let Some((unused, queues)) = unused.and_then(|it| group.logs.remove_entry(&it)) {
+            self.delete_log(name, unused, queues);
+        }
         starts
             .into_iter()
             .for_each(|(partition, state)| self.replace_queue(name, &log, partition, state));
