@@ -81,6 +81,7 @@ def plant(cluster: Cluster, name: str) -> None:
     cluster.run("log", "create", name, "--partitions=3")
     cluster.run("produce", name, "--key-separator=:", stdin=f"{name}:secret value")
     cluster.run("group", "reset", name, f"--log={name}", "--to-earliest")
+    cluster.run("group", "create", f"{name}-queue", "--share", f"--log={name}")
     cluster.run("counter", "create", name)
     Path("int.avsc").write_text(json.dumps({"type": "int", "doc": name}))
     cluster.run("schema", "add", name, "int.avsc")
@@ -111,6 +112,7 @@ def state(cluster: Cluster) -> list[Any]:
         "SELECT log, partition, log_start, generation FROM sys.partitions WHERE log IN ('secret', 'target')",
         "SELECT group_name, state, members FROM sys.groups",
         "SELECT * FROM sys.group_offsets",
+        "SELECT group_name, log, waiting, locked FROM sys.share_partitions",
         "SELECT transactional_id, state, producer_epoch, partitions, groups FROM sys.transactions",
         "SELECT name, value FROM sys.counters",
         "SELECT name, state, version FROM sys.programs",
@@ -126,7 +128,7 @@ def state(cluster: Cluster) -> list[Any]:
 
 def routes() -> list[tuple[str, str]]:
     table = ROUTES.read_text().split("vec![")[1].split("\n    ]")[0].strip().splitlines()
-    named = {"describe_group": "get", "reset_offsets": "post"}
+    named = {"describe_group": "get", "reset_offsets": "post", "shares": "post"}
     rows = [re.match(r'\s*\("(.*?)", (?:forwarded\()?(\w+)', line) for line in table]
     found = [(named.get(row[2], row[2]).upper(), row[1]) for row in rows if row]
     equal(len(found), len(table))
@@ -228,6 +230,8 @@ def kafka_fields(api: str, name: str) -> Fields:
             "ServerAssignor": "uniform",
             "TopicPartitions": [],
         },
+        "ShareFetch": {"Batches": [], "Forgotten": []},
+        "ShareAcknowledge": {"Batches": []},
         "CreatePartitions": {"Count": 4, "Assignments": None},
         "DeleteRecords": {"Offset": -1},
         "DescribeConfigs": config,
