@@ -1,6 +1,7 @@
 """Queues on logs that hide, remove or lose records."""
 
 import shutil
+import time
 from datetime import UTC, datetime
 
 from confluent_kafka import Producer, TopicPartition
@@ -59,6 +60,8 @@ def only_records_that_exist_are_offered(site: Site) -> None:
         return str(states.read()[0]["value"])
 
     eventually(first_value, lambda it: it == "new", "the compaction")
+    # A queue keeps the records that it has read for a second, and can offer them meanwhile.
+    time.sleep(1.1)
     equal(set(values(group.take())), {"new"})
     group.wait_for(expired=1)
 
