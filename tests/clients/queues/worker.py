@@ -1,7 +1,8 @@
 """A worker that runs until it is killed. Usage: python -m queues.worker kafka|http ADDRESSES.
 
-It prints a line for each take, and one for each confirmed acceptance: `took` or `accepted`, a
-time, and the numbers of the jobs. It releases the first attempt of one job in a hundred.
+Each line of its output has an event, a time, and the numbers of the jobs. The events are `took`,
+`accepting` before an acceptance is sent, and `accepted` after its confirmation. The worker
+releases the first attempt of one job in a hundred.
 """
 
 import json
