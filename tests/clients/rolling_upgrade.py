@@ -5,9 +5,11 @@
 The new release plans for eight cores, so it asks for several streams. Then each Pyramid gets a disk.
 Fails if a record is lost, doubled or reordered, or if a partition acknowledges nothing for a second.
 If the earlier release has no transactions, they must be refused until the last node is upgraded.
+So must share groups.
 """
 
 import os
+import subprocess
 import sys
 import tempfile
 import threading
@@ -92,6 +94,19 @@ def upgrade(node: Node, binary: str, load: Load) -> float:
     return load.longest_gap_s
 
 
+def create_share_group(pyramid: Node, binary: str) -> subprocess.CompletedProcess[str]:
+    words = ["group", "create", "workers", "--share", f"--server=http://{pyramid.http}"]
+    return subprocess.run([binary, *words], capture_output=True, text=True, timeout=TIMEOUT_S)
+
+
+def check_share_group(pyramids: list[Node], binary: str) -> None:
+    wait_until(lambda: create_share_group(pyramids[0], binary).returncode == 0, "a share group")
+    for pyramid in pyramids:
+        taken = pyramid.request("/v1/groups/workers/take", {"log": LOG, "wait_ms": 10_000})
+        receipts = {"receipts": [taken["records"][0]["receipt"]]}
+        assert pyramid.request("/v1/groups/workers/accept", receipts) == {"acknowledged": 1}
+
+
 def check_new_disks(pyramids: list[Node]) -> None:
     pyramids[0].request("/v1/logs", {"name": "later", "partitions": PARTITIONS})
     for pyramid in pyramids:
@@ -113,8 +128,12 @@ def main(earlier: str, binary: str, *flags: str) -> None:
                 check_mixed_cluster(pyramids)
             else:
                 check_readers(pyramids, ["plain"])
+            if pyramid is not pyramids[0]:
+                refusal = create_share_group(pyramids[0], binary).stderr
+                assert "feature level 7" in refusal, refusal
             gaps_s.append(upgrade(pyramid, binary, load))
         check_upgraded_cluster(pyramids)
+        check_share_group(pyramids, binary)
         for pyramid in pyramids:
             pyramid.command.append(f"--disks={pyramid.data}-disk")
             gaps_s.append(upgrade(pyramid, binary, load))

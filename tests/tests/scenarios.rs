@@ -42,7 +42,7 @@ scenarios! { analytics
 scenarios! { console
     "needs namespaces": pages, monitoring;
     "needs namespaces and Chromium": tour, failover, markup, logins, backups, mirrors,
-        schemas, access;
+        schemas, access, queues;
 }
 
 scenarios! { consumer_protocol
@@ -84,8 +84,8 @@ scenarios! { mirroring
 
 scenarios! { queues
     "needs namespaces": commands, scheduled, limits, kinds_of_logs, restored, rolled_back, secure,
-        dead_memory, small_client, lost_shard, kills;
-    "soak: needs namespaces": many_kills;
+        dead_memory, small_client, lost_shard, paused_node, stale_node, kills;
+    "soak: needs namespaces": many_kills, slow_restore;
 }
 
 scenarios! { schemas

@@ -11,6 +11,9 @@ pub struct ShareGroupDetails {
     pub name: String,
     /// The settings that were given.
     pub settings: BTreeMap<String, String>,
+    /// True if the caller may not see the settings, so `settings` is empty.
+    #[serde(default, rename = "settings_hidden")]
+    pub are_settings_hidden: bool,
     /// Its Kafka clients. Workers over HTTP are no members.
     pub members: Vec<ShareMember>,
     /// The partitions of the logs that it reads.
@@ -18,8 +21,11 @@ pub struct ShareGroupDetails {
 }
 
 impl ShareGroupDetails {
-    /// Removes the other logs.
-    pub fn retain_logs(&mut self, is_kept: impl Fn(&str) -> bool) {
+    /// Removes the logs that a caller may not see, and the settings unless it may see them.
+    pub fn restrict(&mut self, sees_settings: bool, is_kept: impl Fn(&str) -> bool) {
+        if !sees_settings {
+            (self.settings, self.are_settings_hidden) = (BTreeMap::new(), true);
+        }
         self.partitions.retain(|it| is_kept(&it.log));
         for member in &mut self.members {
             member.logs.retain(|log| is_kept(log));

@@ -93,7 +93,7 @@ pub async fn describe(
     WithGroups(context): WithGroups,
     PathName(name): PathName,
 ) -> Result<Json<GroupDetails>, HttpError> {
-    let group = match find_group(&context, &name).await? {
+    let group = match find_group(&context, &name, true).await? {
         FoundGroup::Consumer(group) => group,
         FoundGroup::Share(group) => return Ok(Json(shares::details(group))),
         FoundGroup::Missing => return Err(http_error(&name, GroupError::NotFound)),
@@ -108,7 +108,7 @@ pub async fn delete(
     WithGroups(context): WithGroups,
     PathName(name): PathName,
 ) -> Result<Json<GroupListEntry>, HttpError> {
-    let group = find_group(&context, &name).await?;
+    let group = find_group(&context, &name, false).await?;
     match (context.groups.delete(&name).await, &context.shares) {
         (Err(GroupError::OtherType(_) | GroupError::NotFound), Some(shares))
             if matches!(group, FoundGroup::Share(_)) =>
@@ -131,14 +131,25 @@ enum FoundGroup {
     Missing,
 }
 
-async fn find_group(context: &GroupContext, name: &str) -> Result<FoundGroup, HttpError> {
+/// The partitions of a share group need requests to their leaders.
+async fn find_group(
+    context: &GroupContext,
+    name: &str,
+    with_partitions: bool,
+) -> Result<FoundGroup, HttpError> {
     let group = context.groups.describe(name).await.map_err(|error| http_error(name, error))?;
     match (group.summary.state, &context.shares) {
         (GroupState::Dead, None) => Ok(FoundGroup::Missing),
-        (GroupState::Dead, Some(shares)) => match shares.describe(name, true).await {
-            Err(error) if error.code == ErrorCode::GroupNotFound => Ok(FoundGroup::Missing),
-            described => Ok(FoundGroup::Share(described?)),
-        },
+        (GroupState::Dead, Some(shares)) => {
+            let described = match with_partitions {
+                true => shares.describe(name, true).await,
+                false => shares.describe_members(name).await,
+            };
+            match described {
+                Err(error) if error.code == ErrorCode::GroupNotFound => Ok(FoundGroup::Missing),
+                described => Ok(FoundGroup::Share(described?)),
+            }
+        }
         _ => Ok(FoundGroup::Consumer(group)),
     }
 }

@@ -166,7 +166,7 @@ pub static SUPPORTED_APIS: &[SupportedApi] = &[
         key: ApiKey::DescribeGroups,
         permission: Group(Describe),
         min_version: 0,
-        max_version: 5,
+        max_version: 6,
         first_flexible_version: 5,
         schema: groups::DESCRIBE_GROUPS,
         handler: ApiHandler::Other(|context, _, request| {

@@ -138,6 +138,8 @@ struct SharedCircles {
     lease_renewed: watch::Sender<()>,
     /// The disk hung at the last check.
     did_disk_hang: AtomicBool,
+    /// When the last pause of this process ended.
+    resumed_at: Mutex<Option<MonotonicTime>>,
 }
 
 /// The actor of a partition that has several copies.
@@ -178,6 +180,7 @@ impl Circles {
             obstacles: Mutex::default(),
             lease_renewed: watch::Sender::new(()),
             did_disk_hang: AtomicBool::new(false),
+            resumed_at: Mutex::default(),
             arguments,
         }));
         let (links, answering) = (&circles.0.arguments.links, circles.clone());
@@ -411,6 +414,15 @@ impl Circles {
 
     fn lock_patience(&self) -> MutexGuard<'_, Patience> {
         self.0.patience.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// True if a pause of this process has ended within this time.
+    pub fn was_paused_within(&self, time: Duration) -> bool {
+        self.lock_resumed_at().is_some_and(|at| self.now().since(at) < time)
+    }
+
+    fn lock_resumed_at(&self) -> MutexGuard<'_, Option<MonotonicTime>> {
+        self.0.resumed_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The time by the clock of the leases.

@@ -1,10 +1,10 @@
 //! Creates, changes, resets and deletes share groups. The caller has checked the rights on the group.
 
-use crate::leaders::{LeaderOrder, LeaderReply};
+use crate::leaders::{LeaderReply, LeaderRequest};
 use crate::partition::QueueKey;
 use crate::queue::stored::QueueState;
 use crate::settings::{DEAD_LOG_KEY, FirstRecord, GivenSettings, ShareSettings, invalid};
-use crate::shard::orders::{GroupOrder, GroupReport, ShardReply};
+use crate::shard::requests::{GroupReport, GroupRequest, ShardReply};
 use crate::shard::state::no_group;
 use crate::shares::{SHARE_STATE_LOG, Shares, unexpected_reply};
 use futures::future::join_all;
@@ -62,7 +62,7 @@ impl Shares {
         if self.shard_count()? == 0 {
             return Ok(GroupReport { name: group.to_owned(), ..GroupReport::default() });
         }
-        match self.order(group, GroupOrder::Describe { with_queues }).await? {
+        match self.ask_group(group, GroupRequest::Describe { with_queues }).await? {
             ShardReply::Groups(mut reports) if reports.len() == 1 => Ok(reports.remove(0)),
             _ => Err(unexpected_reply()),
         }
@@ -89,9 +89,9 @@ impl Shares {
         }
         self.create_state_log().await?;
         self.names.set_reserved(group, true).await?;
-        self.order(
+        self.ask_group(
             group,
-            GroupOrder::Create(settings.map(|(changes, author)| (changes, author.to_stored()))),
+            GroupRequest::Create(settings.map(|(changes, author)| (changes, author.to_stored()))),
         )
         .await?;
         self.keep_name(group).await
@@ -101,7 +101,7 @@ impl Shares {
     async fn keep_name(&self, group: &str) -> Result<(), ApiError> {
         let reserved = self.names.set_reserved(group, true).await;
         if reserved.as_ref().is_err_and(|it| it.code == ErrorCode::GroupExists) {
-            self.order(group, GroupOrder::Delete { keeps_settings: true }).await?;
+            self.ask_group(group, GroupRequest::Delete { keeps_settings: true }).await?;
         }
         reserved
     }
@@ -112,15 +112,18 @@ impl Shares {
         group: &str,
         changes: SettingChanges,
         author: &Caller,
-        is_trial: bool,
+        validate_only: bool,
     ) -> Result<(), ApiError> {
         self.check_changes(group, &changes, author).await?;
-        if is_trial && self.shard_count()? == 0 {
+        if validate_only && self.shard_count()? == 0 {
             return Ok(());
         }
         self.create_state_log().await?;
-        self.order(group, GroupOrder::Configure { changes, author: author.to_stored(), is_trial })
-            .await?;
+        self.ask_group(
+            group,
+            GroupRequest::Configure { changes, author: author.to_stored(), validate_only },
+        )
+        .await?;
         self.refresh(group).await;
         Ok(())
     }
@@ -163,7 +166,7 @@ impl Shares {
     }
 
     pub(crate) async fn delete(&self, group: &str, keeps_settings: bool) -> Result<(), ApiError> {
-        let deleted = self.order(group, GroupOrder::Delete { keeps_settings }).await;
+        let deleted = self.ask_group(group, GroupRequest::Delete { keeps_settings }).await;
         match deleted {
             Ok(_) => self.refresh(group).await,
             // An earlier deletion may have ended before it released the name.
@@ -193,7 +196,9 @@ impl Shares {
                 starts.push((id.partition.0, self.first_state(*id, watermarks?, first).await?));
             }
         }
-        self.order(group, GroupOrder::Subscribe { log: log.to_owned(), starts }).await.map(drop)
+        self.ask_group(group, GroupRequest::Subscribe { log: log.to_owned(), starts })
+            .await
+            .map(drop)
     }
 
     async fn first_state(
@@ -247,13 +252,14 @@ impl Shares {
         if !self.report(group, false).await?.stored.has_members {
             self.subscribe(group, log.name.as_str()).await?;
         }
-        self.order(group, GroupOrder::Reset { log: log.name.to_string(), starts: states }).await?;
+        self.ask_group(group, GroupRequest::Reset { log: log.name.to_string(), starts: states })
+            .await?;
         self.refresh(group).await;
         Ok(())
     }
 
     pub(crate) async fn unsubscribe(&self, group: &str, log: &str) -> Result<(), ApiError> {
-        self.order(group, GroupOrder::Unsubscribe { log: log.to_owned() }).await?;
+        self.ask_group(group, GroupRequest::Unsubscribe { log: log.to_owned() }).await?;
         self.refresh(group).await;
         Ok(())
     }
@@ -271,7 +277,7 @@ impl Shares {
                 let id = PartitionId::new(log.number.0, queue.partition);
                 Some(self.ask_leader(
                     id,
-                    LeaderOrder::Retry(QueueKey { group: report.name.clone(), id }),
+                    LeaderRequest::Retry(QueueKey { group: report.name.clone(), id }),
                 ))
             });
         let count = |reply| {
@@ -286,7 +292,7 @@ impl Shares {
 
     /// A queue that does not hear this finds the change at its next check or write.
     async fn refresh(&self, group: &str) {
-        self.ask_all(LeaderOrder::Refresh(group.to_owned())).await;
+        self.ask_all(LeaderRequest::Refresh(group.to_owned())).await;
     }
 
     /// `None` if the log is missing, and the author may create it.

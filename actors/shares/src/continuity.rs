@@ -5,6 +5,11 @@ use pyralog_model::{ApiError, Durability, LeaderEpoch, LogNumber, PartitionId};
 use pyralog_shen::Watermarks;
 
 impl Shares {
+    /// True if a partition belongs to this log, or a restore has given it records of this log.
+    pub(crate) fn continues(&self, id: PartitionId, log: LogNumber) -> bool {
+        log == id.log || self.shen.view().directory().inherited_end(id, log).is_some()
+    }
+
     /// The offset before which a partition has the records that it had in this log and epoch. A recovery or a restore
     /// can give later offsets to new records, and so can a new log with the same name.
     pub(crate) async fn unchanged_end(

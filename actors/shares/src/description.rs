@@ -1,8 +1,10 @@
 //! Describes share groups, from their stored states, the ends of their logs, and their running queues.
 
-use crate::leaders::{LeaderOrder, LeaderReply};
+use crate::leaders::{LeaderReply, LeaderRequest};
 use crate::partition::{LiveQueue, QueueKey};
-use crate::shard::orders::{GroupReport, QueueReport, ShardOrder, ShardReply};
+use crate::shard::requests::{
+    GroupReport, GroupRequest, QueueReport, QueueRequest, ShardReply, ShardRequest,
+};
 use crate::shares::{Shares, unexpected_reply};
 use futures::future::try_join_all;
 use futures::{StreamExt, stream};
@@ -30,7 +32,7 @@ struct DescribedQueue {
 }
 
 impl Shares {
-    /// All groups. For `is_local`, only those whose shards this node leads.
+    /// All groups. `is_local` omits those whose shards other nodes lead.
     pub(crate) async fn list(
         &self,
         is_local: bool,
@@ -52,7 +54,7 @@ impl Shares {
         };
         let shards = (0..self.shard_count()?).filter(|shard| !is_local || is_here(shard));
         let lists = shards.map(|shard| async move {
-            match self.ask_shard(shard, ShardOrder::List { with_queues }).await? {
+            match self.ask_shard(shard, ShardRequest::List { with_queues }).await? {
                 ShardReply::Groups(reports) => Ok(reports),
                 _ => Err(unexpected_reply()),
             }
@@ -126,6 +128,7 @@ impl Shares {
         let details = |(report, queues): (GroupReport, Vec<DescribedQueue>)| ShareGroupDetails {
             name: report.name,
             settings: report.stored.settings,
+            are_settings_hidden: false,
             members: report.members,
             partitions: queues.into_iter().map(|it| it.shown).collect(),
         };
@@ -155,15 +158,18 @@ impl Shares {
             false => tokio::join!(self.ends(ids), self.observe(reports)),
         };
         let stored = |(report, partitions): (&GroupReport, Vec<(String, PartitionId)>)| {
-            let stored = BTreeMap::from_iter(
-                report.queues.iter().map(|it| ((it.log.as_str(), it.partition), it)),
-            );
+            let mut stored = BTreeMap::<_, Vec<_>>::new();
+            report
+                .queues
+                .iter()
+                .for_each(|it| stored.entry((it.log.as_str(), it.partition)).or_default().push(it));
             Vec::from_iter(partitions.into_iter().map(|(log, id)| {
-                let stored = stored.get(&(log.as_str(), id.partition.0)).copied().cloned();
-                (
-                    QueueKey { group: report.name.clone(), id },
-                    QueueReport { log, ..stored.unwrap_or_default() },
-                )
+                let queues = stored.get(&(log.as_str(), id.partition.0)).into_iter().flatten();
+                let own = queues
+                    .filter(|it| self.continues(id, it.log_number))
+                    .max_by_key(|it| it.log_number);
+                let own = own.copied().cloned().unwrap_or_default();
+                (QueueKey { group: report.name.clone(), id }, QueueReport { log, ..own })
             }))
         };
         let mut all = Vec::from_iter(reports.iter().zip(partitions).map(stored));
@@ -189,22 +195,41 @@ impl Shares {
             it.next > 0 && ends.get(&key.id).is_some_and(may_have_lost)
         });
         let checks = Vec::from_iter(older.map(|(key, stored)| async move {
-            let end = self.unchanged_end(key.id, stored.log_number, stored.epoch);
-            let Ok(Ok(end)) = timeout_at(deadline, end).await else { return Some(key.clone()) };
-            if end < stored.next {
-                stored.lower_to(end);
+            let lowered = timeout_at(deadline, self.lower_to_unchanged_end(key, stored)).await;
+            if !matches!(lowered, Ok(Ok(()))) {
+                return Some(key.clone());
             }
-            // The state of another log must stay, because that log may be restored.
+            // The queue stores the loss. The state of another log must stay, because that log may be restored further.
             if stored.log_number == key.id.log {
-                let _ =
-                    timeout_at(deadline, self.ask_leader(key.id, LeaderOrder::Start(key.clone())))
-                        .await;
+                let start = self.ask_leader(key.id, LeaderRequest::Start(key.clone()));
+                let _ = timeout_at(deadline, start).await;
             }
             None
         }));
         let results: Vec<_> =
             stream::iter(checks).buffer_unordered(EPOCH_LOOKUPS_MAX).collect().await;
         results.into_iter().flatten().collect()
+    }
+
+    async fn lower_to_unchanged_end(
+        &self,
+        key: &QueueKey,
+        stored: &mut QueueReport,
+    ) -> Result<(), ApiError> {
+        let end = self.unchanged_end(key.id, stored.log_number, stored.epoch).await?;
+        if end < stored.next {
+            let request = QueueRequest::Report { generation: stored.generation, end };
+            let request = GroupRequest::Queue {
+                log: stored.log.clone(),
+                partition: stored.partition,
+                request,
+            };
+            let ShardReply::Report(lowered) = self.ask_group(&key.group, request).await? else {
+                return Err(unexpected_reply());
+            };
+            *stored = lowered;
+        }
+        Ok(())
     }
 
     /// One node that is down must not hide the partitions of the others.
@@ -223,7 +248,7 @@ impl Shares {
 
     async fn observe(&self, reports: &[GroupReport]) -> BTreeMap<QueueKey, LiveQueue> {
         let replies = self
-            .ask_all(LeaderOrder::Observe(reports.iter().map(|it| it.name.clone()).collect()))
+            .ask_all(LeaderRequest::Observe(reports.iter().map(|it| it.name.clone()).collect()))
             .await;
         replies
             .into_iter()

@@ -1,4 +1,4 @@
-//! Orders for the queues that run on a Pyramid, which may be this one. HTTP and the commands reach all leaders with them.
+//! Requests for the queues that run on a Pyramid, which may be this one. HTTP and the commands reach all leaders with them.
 
 use crate::partition::{LiveQueue, QueueKey, QueueMessage};
 use crate::queue::{Acknowledgement, LockOwner};
@@ -18,7 +18,7 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(40);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum LeaderOrder {
+pub(crate) enum LeaderRequest {
     /// The reply is `Taken`.
     Take {
         group: String,
@@ -51,7 +51,7 @@ pub(crate) enum LeaderReply {
     Observed(Vec<(QueueKey, LiveQueue)>),
 }
 
-impl NodeRequest for LeaderOrder {
+impl NodeRequest for LeaderRequest {
     const SERVICE: CallServiceId = CallServiceId::ShareQueues;
     type Response = Result<LeaderReply, ApiError>;
 }
@@ -62,27 +62,31 @@ impl Shares {
         leader.ok_or_else(|| ApiError::unavailable("the partition"))
     }
 
-    /// Sends an order to the leader of a partition.
+    /// Sends a request to the leader of a partition.
     pub(crate) async fn ask_leader(
         &self,
         id: PartitionId,
-        order: LeaderOrder,
+        request: LeaderRequest,
     ) -> Result<LeaderReply, ApiError> {
         match self.leader_of(id)? {
-            node if node == self.shen.view().node() => self.carry_out(order).await,
-            node => self.shen.ask_leader(id, node, order).await?,
+            node if node == self.shen.view().node() => self.answer_as_leader(request).await,
+            node => self.shen.ask_leader(id, node, request).await?,
         }
     }
 
     /// The replies of the Pyramids that answer in time.
-    pub(crate) async fn ask_all(&self, order: LeaderOrder) -> Vec<LeaderReply> {
+    pub(crate) async fn ask_all(&self, request: LeaderRequest) -> Vec<LeaderReply> {
         let limit = OBSERVE_TIMEOUT
-            + if let LeaderOrder::Refresh(_) = order { REFRESH_TIMEOUT } else { OBSERVE_TIMEOUT };
+            + if let LeaderRequest::Refresh(_) = request {
+                REFRESH_TIMEOUT
+            } else {
+                OBSERVE_TIMEOUT
+            };
         let (here, mut nodes) = (self.shen.view().node(), self.shen.view().pyramids_up());
         nodes.insert(here);
         let ask = async |node| match node == here {
-            true => self.carry_out(order.clone()).await,
-            false => self.shen.ask(node, order.clone()).await?,
+            true => self.answer_as_leader(request.clone()).await,
+            false => self.shen.ask(node, request.clone()).await?,
         };
         join_all(nodes.into_iter().map(|node| timeout(limit, ask(node))))
             .await
@@ -93,34 +97,37 @@ impl Shares {
     }
 
     /// A failure is left to the next call.
-    pub(crate) async fn wake_queues(self, queues: Vec<(String, String, u32)>) {
+    pub(crate) async fn wake_queues(&self, queues: Vec<(String, String, u32)>) {
         let start = |(group, log, partition): (String, String, u32)| {
             let id = PartitionId::new(self.shen.view().log(&log)?.number.0, partition);
-            Some(self.ask_leader(id, LeaderOrder::Start(QueueKey { group, id })))
+            Some(self.ask_leader(id, LeaderRequest::Start(QueueKey { group, id })))
         };
         join_all(queues.into_iter().filter_map(start)).await;
     }
 
     /// The node that the client has reached has checked the rights.
-    pub(crate) async fn carry_out(&self, order: LeaderOrder) -> Result<LeaderReply, ApiError> {
+    pub(crate) async fn answer_as_leader(
+        &self,
+        request: LeaderRequest,
+    ) -> Result<LeaderReply, ApiError> {
         let after = |time| Instant::now() + time;
-        match order {
-            LeaderOrder::Take { group, ids, owner, limits } => {
+        match request {
+            LeaderRequest::Take { group, ids, owner, limits } => {
                 return Ok(LeaderReply::Taken(
                     ShareWorker::new(self, &group, owner).take(&Caller::node(), &ids, limits).await,
                 ));
             }
-            LeaderOrder::Wait { group, ids, time } => {
+            LeaderRequest::Wait { group, ids, time } => {
                 _ = ShareWorker::new(self, &group, LockOwner(0)).wait(&ids, after(time)).await
             }
-            LeaderOrder::Acknowledge(key, all) => self.acknowledge(&key, all).await?,
-            LeaderOrder::Retry(key) => {
+            LeaderRequest::Acknowledge(key, all) => self.acknowledge(&key, all).await?,
+            LeaderRequest::Retry(key) => {
                 return call(&self.open_queue(&key)?, after(RETRY_TIMEOUT), QueueMessage::Retry)
                     .await
                     .map(LeaderReply::Retried);
             }
-            LeaderOrder::Start(key) => _ = self.open_queue(&key)?,
-            LeaderOrder::Refresh(group) => {
+            LeaderRequest::Start(key) => _ = self.open_queue(&key)?,
+            LeaderRequest::Refresh(group) => {
                 let running = self.queues.find_all(|key| key.group == group);
                 join_all(
                     running
@@ -129,7 +136,7 @@ impl Shares {
                 )
                 .await;
             }
-            LeaderOrder::Observe(mut groups) => {
+            LeaderRequest::Observe(mut groups) => {
                 groups.sort();
                 let observe = |(key, mailbox)| async move {
                     Some((

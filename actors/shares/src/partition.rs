@@ -10,14 +10,15 @@ mod storing;
 mod takes;
 mod waiters;
 
-pub(crate) use takes::TakeOrder;
+pub(crate) use takes::TakeRequest;
 pub(crate) use waiters::Waiter;
 
 use crate::memory::MemoryShare;
 use crate::queue::{Acknowledgement, LockOwner, Queue, QueueTime};
-use crate::shard::orders::ShardReply;
 use crate::shard::records::StoredShareGroup;
+use crate::shard::requests::ShardReply;
 use crate::shares::Shares;
+use crate::worker::LockedRange;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use letters::LetterResult;
@@ -50,12 +51,14 @@ pub(crate) struct QueueKey {
 }
 
 pub(crate) enum QueueMessage {
-    Take(TakeOrder),
+    Take(TakeRequest),
     /// Wakes the waiter when a take may get a record.
     Wait(Waiter),
     /// The reply comes when the outcome is durable.
     Acknowledge(Vec<(LockOwner, Acknowledgement)>, Reply<u64>),
     ReleaseAll(LockOwner),
+    /// The worker does not get these records, so their locks were no attempt.
+    Unlock(LockOwner, Vec<LockedRange>),
     /// The reply has the number of dead records that are offered again.
     Retry(Reply<u64>),
     /// The settings of the group have changed, or it was reset.
@@ -143,7 +146,7 @@ pub(crate) async fn run(
 impl QueueMessage {
     fn refuse(self, error: ApiError) {
         match self {
-            QueueMessage::Take(order) => _ = order.reply.send(Err(error)),
+            QueueMessage::Take(request) => _ = request.reply.send(Err(error)),
             QueueMessage::Acknowledge(_, reply)
             | QueueMessage::Retry(reply)
             | QueueMessage::Refresh(reply) => {
@@ -152,7 +155,7 @@ impl QueueMessage {
             QueueMessage::Observe(reply) => {
                 _ = reply.send(Ok(LiveQueue { locked: 0, problem: Some(error.message) }))
             }
-            QueueMessage::Wait(_) | QueueMessage::ReleaseAll(_) => {}
+            QueueMessage::Wait(_) | QueueMessage::ReleaseAll(_) | QueueMessage::Unlock(..) => {}
         }
     }
 }
@@ -225,7 +228,7 @@ impl RunningQueue {
             {
                 message.refuse(error.clone());
             }
-            QueueMessage::Take(order) => self.takes.push(order),
+            QueueMessage::Take(request) => self.takes.push(request),
             QueueMessage::Wait(waiter) => self.waiters.push(waiter),
             QueueMessage::Acknowledge(all, reply) => match self.queue.acknowledge(now, &all) {
                 Ok(())
@@ -237,6 +240,7 @@ impl RunningQueue {
                 result => _ = reply.send(result.map(|()| 0)),
             },
             QueueMessage::ReleaseAll(owner) => self.queue.release_all(now, owner),
+            QueueMessage::Unlock(owner, ranges) => self.unlock(owner, &ranges),
             QueueMessage::Retry(reply) => self.writes.reply_after_next(reply, self.queue.retry()),
             QueueMessage::Refresh(reply) => self.writes.reply_after_check(reply),
             QueueMessage::Observe(reply) => {

@@ -23,7 +23,7 @@ mod tests;
 
 pub use acknowledgements::{Acknowledgement, LockOutcome};
 
-use crate::memory::ByUse;
+use crate::memory::PerBudget;
 use crate::settings::ShareSettings;
 use delays::Delays;
 use pyralog_bugs::ClusterBug;
@@ -48,7 +48,7 @@ pub(crate) struct QueueTime {
     pub(crate) wall: RetentionTime,
 }
 
-/// Who holds a lock. It is a random number.
+/// The owner of a lock, as a random number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct LockOwner(pub(crate) u64);
 
@@ -89,7 +89,7 @@ pub(crate) struct DyingRecord {
 #[derive(Debug)]
 pub(crate) struct Queue {
     pub(crate) settings: ShareSettings,
-    pub(crate) is_memory_full: ByUse<bool>,
+    pub(crate) is_memory_full: PerBudget<bool>,
     next: u64,
     active: BTreeMap<u64, ActiveRecord>,
     available: BTreeSet<u64>,
@@ -186,9 +186,9 @@ impl Queue {
         self.delays.len()
     }
 
-    pub(crate) fn bytes(&self) -> ByUse<usize> {
+    pub(crate) fn bytes(&self) -> PerBudget<usize> {
         let entries = self.active.len() + self.changed_keys.len();
-        ByUse {
+        PerBudget {
             unfinished: entries * ENTRY_BYTES + self.delays.bytes(),
             dead: self.dead.capacity() * 8,
         }

@@ -6,7 +6,7 @@
 //!
 //! The owner of the lock is a hash of the nonce and the user. So a receipt is useless for another user and for a later lock.
 
-use crate::leaders::{LeaderOrder, LeaderReply};
+use crate::leaders::{LeaderReply, LeaderRequest};
 use crate::partition::QueueKey;
 use crate::queue::{Acknowledgement, LockOutcome, LockOwner};
 use crate::session::ShareSession;
@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 use twox_hash::XxHash3_64;
 
 /// How long a take waits for a read, and how long it repeats its attempts during a failover.
-const READ_PATIENCE: Duration = Duration::from_secs(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// A waiting take looks at its rights and at the leaders after this time.
@@ -66,7 +66,7 @@ impl ShareSession {
     ) -> Result<ReceiptBatch, ApiError> {
         let (start, nonce, mut has_subscribed) =
             (Instant::now(), self.shares.entropy.next_u64(), false);
-        let limits = TakeLimits { records_max, bytes_max, patience: READ_PATIENCE };
+        let limits = TakeLimits { records_max, bytes_max, read_timeout: READ_TIMEOUT };
         loop {
             self.check_group(Operation::Read, group)?;
             let metadata = self.readable_log(log)?;
@@ -150,7 +150,7 @@ impl ShareSession {
             });
             self.shares.ask_leader(
                 *id,
-                LeaderOrder::Acknowledge(
+                LeaderRequest::Acknowledge(
                     QueueKey { group: group.to_owned(), id: *id },
                     all.collect(),
                 ),
@@ -173,21 +173,23 @@ impl ShareSession {
         LockOwner(XxHash3_64::oneshot_with_seed(nonce, self.caller.principal().as_bytes()))
     }
 
-    /// The partitions of each leader, beginning at a random one that is up; and an error for each partition without a leader.
+    /// The partitions of each leader that is not down, beginning at a random one; and an error for each other partition.
     fn partitions_by_leader(&self, log: &LogMetadata) -> (Vec<Vec<PartitionId>>, Vec<ApiError>) {
         let (mut by_node, mut errors) = (BTreeMap::<NodeNumber, Vec<_>>::new(), Vec::new());
+        let down = self.shares.shen.view().pyramids_down();
         for id in log.partition_ids() {
             match self.shares.leader_of(id) {
+                Ok(node) if down.contains(&node) => {
+                    errors.push(ApiError::unavailable("the leader of a partition"))
+                }
                 Ok(node) => by_node.entry(node).or_default().push(id),
                 Err(error) => errors.push(error),
             }
         }
-        let mut leaders = Vec::from_iter(by_node);
+        let mut leaders = Vec::from_iter(by_node.into_values());
         let first = self.shares.entropy.next_u64() as usize % leaders.len().max(1);
         leaders.rotate_left(first);
-        let down = self.shares.shen.view().pyramids_down();
-        leaders.sort_by_key(|(node, _)| down.contains(node));
-        (leaders.into_iter().map(|(_, ids)| ids).collect(), errors)
+        (leaders, errors)
     }
 
     /// Asks one leader after the other, until one has records.
@@ -200,9 +202,9 @@ impl ShareSession {
     ) -> TakeResults {
         let mut results = TakeResults::new();
         for ids in leaders {
-            let order =
-                LeaderOrder::Take { group: group.to_owned(), ids: ids.clone(), owner, limits };
-            match self.shares.ask_leader(ids[0], order).await {
+            let request =
+                LeaderRequest::Take { group: group.to_owned(), ids: ids.clone(), owner, limits };
+            match self.shares.ask_leader(ids[0], request).await {
                 Ok(LeaderReply::Taken(taken)) => results.extend(taken),
                 other => {
                     let error = other.err().unwrap_or_else(unexpected_reply);
@@ -221,7 +223,7 @@ impl ShareSession {
             Box::pin(async move {
                 if self
                     .shares
-                    .ask_leader(ids[0], LeaderOrder::Wait { group: group.to_owned(), ids, time })
+                    .ask_leader(ids[0], LeaderRequest::Wait { group: group.to_owned(), ids, time })
                     .await
                     .is_err()
                 {

@@ -4,7 +4,7 @@ use crate::admin::{SettingChanges, ShareStart, check_source};
 use crate::queue::LockOwner;
 use crate::settings::DEAD_LOG_KEY;
 use crate::shard::members::{ShareHeartbeat, ShareHeartbeatResult};
-use crate::shard::orders::{GroupOrder, GroupReport, ShardReply};
+use crate::shard::requests::{GroupReport, GroupRequest, ShardReply};
 use crate::shard::state::own_letters;
 use crate::shares::{Shares, unexpected_reply};
 use crate::worker::ShareWorker;
@@ -55,20 +55,22 @@ impl ShareSession {
         if heartbeat.epoch == 0 {
             self.shares.create(group, None).await?;
         }
-        let send =
-            async || match self.shares.order(group, GroupOrder::Heartbeat(heartbeat.clone())).await
-            {
-                Ok(ShardReply::Heartbeat { result, lacks_starts }) => Ok((result, lacks_starts)),
-                Err(error) if error.code == ErrorCode::GroupNotFound => Ok((
-                    if heartbeat.epoch < 0 {
-                        ShareHeartbeatResult::Left
-                    } else {
-                        ShareHeartbeatResult::UnknownMember
-                    },
-                    Vec::new(),
-                )),
-                other => Err(other.err().unwrap_or_else(unexpected_reply)),
-            };
+        let send = async || match self
+            .shares
+            .ask_group(group, GroupRequest::Heartbeat(heartbeat.clone()))
+            .await
+        {
+            Ok(ShardReply::Heartbeat { result, lacks_starts }) => Ok((result, lacks_starts)),
+            Err(error) if error.code == ErrorCode::GroupNotFound => Ok((
+                if heartbeat.epoch < 0 {
+                    ShareHeartbeatResult::Left
+                } else {
+                    ShareHeartbeatResult::UnknownMember
+                },
+                Vec::new(),
+            )),
+            other => Err(other.err().unwrap_or_else(unexpected_reply)),
+        };
         let (result, lacks_starts) = send().await?;
         if lacks_starts.is_empty() {
             return Ok(result);
@@ -135,10 +137,10 @@ impl ShareSession {
         &self,
         group: &str,
         changes: SettingChanges,
-        is_trial: bool,
+        validate_only: bool,
     ) -> Result<(), ApiError> {
         self.check_group(Operation::AlterConfigs, group)?;
-        self.shares.configure(group, changes, &self.caller, is_trial).await
+        self.shares.configure(group, changes, &self.caller, validate_only).await
     }
 
     /// Deletes a group without members.
@@ -193,13 +195,17 @@ impl ShareSession {
     /// `group-not-found`.
     pub async fn describe_members(&self, group: &str) -> Result<ShareGroupDetails, ApiError> {
         self.check_group(Operation::Describe, group)?;
-        let GroupReport { name, stored, members, .. } = self.shares.existing(group, false).await?;
-        Ok(self.visible(ShareGroupDetails {
-            name,
-            settings: stored.settings,
-            members,
-            partitions: Vec::new(),
-        }))
+        Ok(self.without_partitions(self.shares.existing(group, false).await?))
+    }
+
+    /// Like `describe_members`, for all groups that the caller may see.
+    ///
+    /// # Errors
+    /// A shard is not available.
+    pub async fn describe_all_members(&self) -> Result<Vec<ShareGroupDetails>, ApiError> {
+        let reports = self.shares.list(false, false).await?.into_iter();
+        let visible = reports.filter(|it| self.caller.may_see(ResourceType::Group, &it.name));
+        Ok(visible.map(|it| self.without_partitions(it)).collect())
     }
 
     /// The group, without the logs that the caller may not see.
@@ -232,7 +238,7 @@ impl ShareSession {
             .collect())
     }
 
-    /// The groups that the caller may see. For `is_local`, only those whose shards this node leads.
+    /// The groups that the caller may see. `is_local` omits those whose shards other nodes lead.
     ///
     /// # Errors
     /// A shard is not available.
@@ -273,11 +279,22 @@ impl ShareSession {
         })
     }
 
+    fn without_partitions(
+        &self,
+        GroupReport { name, stored, members, .. }: GroupReport,
+    ) -> ShareGroupDetails {
+        self.visible(ShareGroupDetails {
+            name,
+            settings: stored.settings,
+            members,
+            ..Default::default()
+        })
+    }
+
     fn visible(&self, mut group: ShareGroupDetails) -> ShareGroupDetails {
-        if !self.caller.may(Operation::DescribeConfigs, ResourceType::Group, &group.name) {
-            group.settings.clear();
-        }
-        group.retain_logs(|log| self.caller.may_see(ResourceType::Log, log));
+        let sees_settings =
+            self.caller.may(Operation::DescribeConfigs, ResourceType::Group, &group.name);
+        group.restrict(sees_settings, |log| self.caller.may_see(ResourceType::Log, log));
         group
     }
 }

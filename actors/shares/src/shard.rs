@@ -1,39 +1,42 @@
 //! The actor for one partition of `__share_group_state`. It works while this node leads that partition.
 //!
-//! It takes all waiting orders, appends their records together, and replies after the commit. After an unknown outcome
+//! It takes all waiting requests, appends their records together, and replies after the commit. After an unknown outcome
 //! it replays the log.
 
+mod earlier;
 pub(crate) mod members;
-pub(crate) mod orders;
 pub(crate) mod queues;
 pub(crate) mod records;
 mod replay;
+pub(crate) mod requests;
 pub(crate) mod state;
 #[cfg(test)]
 pub(crate) mod tests;
 
 use crate::memory::MemoryShare;
 use crate::shares::Shares;
-use orders::{ShardOrder, ShardReply};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use pyralog_behaviour::Vitals;
-use pyralog_model::{ApiError, BatchBuilder, Offset, PartitionId};
+use pyralog_directory::Directory;
+use pyralog_model::{ApiError, BatchBuilder, ErrorCode, LogNumber, Offset, PartitionId};
 use pyralog_shen::{FencedAppendError, LedPartition};
 use records::StateRecord;
 use replay::ShardReplay;
+use requests::{ShardReply, ShardRequest};
 use state::ShardState;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 const BATCH_BYTES: usize = 1 << 20;
-const ORDERS_PER_COMMIT: usize = 1_024;
+const REQUESTS_PER_COMMIT: usize = 1_024;
 const TICK: Duration = Duration::from_secs(1);
 /// How often the shard looks for queues with dying records, which need no worker, and for those of deleted logs.
 const QUEUE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const SETTLE_PAUSE: Duration = Duration::from_millis(10);
 
-pub(crate) type ShardMessage = (ShardOrder, oneshot::Sender<Result<ShardReply, ApiError>>);
+pub(crate) type ShardMessage = (ShardRequest, oneshot::Sender<Result<ShardReply, ApiError>>);
 
 struct RunningShard<'a> {
     shares: &'a Shares,
@@ -87,24 +90,25 @@ async fn serve(
     let mut shard =
         RunningShard { shares, log, state, memory: shares.memory.share(), refusal: None };
     let (mut tick_at, mut queues_at) = (Instant::now(), Instant::now());
-    let (mut orders, mut wake_ups) = (Vec::new(), JoinSet::new());
+    let (mut requests, mut wake_ups) = (Vec::new(), FuturesUnordered::new());
     vitals.set_state("running");
     loop {
         tokio::select! {
-            _ = mailbox.recv_many(&mut orders, ORDERS_PER_COMMIT) => vitals.handled(),
+            _ = mailbox.recv_many(&mut requests, REQUESTS_PER_COMMIT) => vitals.handled(),
             () = sleep_until(tick_at) => {}
+            Some(()) = wake_ups.next() => {}
         }
         if tick_at <= Instant::now() {
             tick_at = Instant::now() + TICK;
             shard.tick();
             vitals.set_detail("groups", shard.state.groups.len().to_string());
         }
-        shard.handle(std::mem::take(&mut orders)).await?;
+        shard.handle(std::mem::take(&mut requests)).await?;
         if queues_at <= Instant::now() {
             queues_at = Instant::now() + QUEUE_CHECK_INTERVAL;
             shard.forget_deleted();
-            wake_ups.shutdown().await;
-            wake_ups.spawn(shares.clone().wake_queues(shard.state.queues_with_letters()));
+            wake_ups.clear();
+            wake_ups.push(shares.wake_queues(shard.state.queues_with_letters()));
         }
     }
 }
@@ -122,6 +126,11 @@ async fn load(shares: &Shares, log: &LedPartition) -> Result<ShardState, ApiErro
     replay.finish(shares.now())
 }
 
+/// A log that is too new for this directory is not deleted.
+fn is_deleted(directory: &Directory, log: LogNumber) -> bool {
+    log < directory.next_log_number() && directory.log_by_number(log).is_none()
+}
+
 impl RunningShard<'_> {
     fn tick(&mut self) {
         self.state.tick(self.shares.now());
@@ -133,30 +142,37 @@ impl RunningShard<'_> {
     /// A deleted log can be restored while it is in the bucket.
     fn forget_deleted(&mut self) {
         let (view, directory) = (self.shares.shen.view(), self.shares.shen.view().directory());
-        let delay = view.tier().map_or(Duration::ZERO, |tier| tier.delete_delay.saturating_mul(2));
-        let delay_ms = delay.max(QUEUE_CHECK_INTERVAL).as_millis().try_into().unwrap_or(i64::MAX);
-        self.state.forget_deleted(self.shares.now(), delay_ms, |log, partition, state| {
+        let delay = view.deleted_log_retention().max(QUEUE_CHECK_INTERVAL);
+        let delay_ms = delay.as_millis().try_into().unwrap_or(i64::MAX);
+        self.state.forget_deleted(self.shares.now(), delay_ms, |log, partition, state, current| {
             let successor = view.log(log).filter(|it| partition < it.partitions);
-            let is_continued = successor.is_some_and(|it| {
+            // A successor that has a queue of its own needs no other one.
+            let is_continued = successor.filter(|it| it.number != current).is_some_and(|it| {
                 let id = PartitionId::new(it.number.0, partition);
-                state.next == 0 || directory.inherited_end(id, state.log).is_some()
+                state.next == 0
+                    || directory.inherited_end(id, state.log).is_some()
+                    || directory.check_log_is_restored(id.log).is_err()
             });
-            // This node's directory may lack a new log.
-            state.log < directory.next_log_number()
-                && directory.log_by_number(state.log).is_none()
-                && !is_continued
+            is_deleted(&directory, state.log) && !is_continued
         });
     }
 
-    async fn handle(&mut self, orders: Vec<ShardMessage>) -> Result<(), ApiError> {
+    async fn handle(&mut self, requests: Vec<ShardMessage>) -> Result<(), ApiError> {
         let (view, now) = (self.shares.shen.view(), self.shares.now());
         self.state.is_memory_full = self.memory.set(self.state.bytes());
-        let mut replies = Vec::with_capacity(orders.len());
-        for (order, reply) in orders.into_iter().filter(|(_, reply)| !reply.is_closed()) {
-            let needs_commit = order.needs_commit();
+        let mut replies = Vec::with_capacity(requests.len());
+        for (request, reply) in requests.into_iter().filter(|(_, reply)| !reply.is_closed()) {
+            let needs_commit = request.needs_commit();
             let result = match self.refusal.as_ref().filter(|_| needs_commit) {
                 Some(refusal) => Err(refusal.clone()),
-                None => self.state.handle(now, order, &|name| {
+                // A node with an old directory must not take the queue of the log's successor.
+                None if request
+                    .loaded_log()
+                    .is_some_and(|log| is_deleted(&view.directory(), log)) =>
+                {
+                    Err(ApiError::new(ErrorCode::LogNotFound, "the log was deleted"))
+                }
+                None => self.state.handle(now, request, &|name| {
                     view.log(name).map(|it| (it.topic_id, it.partitions))
                 }),
             };

@@ -1,12 +1,12 @@
-//! The handle of share groups on a Pyramid, its subtree, and the way of an order to its shard.
+//! The handle of share groups on a Pyramid, its subtree, and the way of a request to its shard.
 
 use crate::mailboxes::{Mailboxes, SharedReceiver};
-use crate::memory::{ByUse, ShareMemory};
+use crate::memory::{PerBudget, ShareMemory};
 use crate::partition::reads::ReadLimits;
 use crate::partition::{self, QueueKey, QueueMessage};
 use crate::queue::QueueTime;
 use crate::session::ShareSession;
-use crate::shard::orders::{GroupOrder, ShardOrder, ShardReply, ShardRequest};
+use crate::shard::requests::{GroupRequest, ShardCall, ShardReply, ShardRequest};
 use crate::shard::state::no_group;
 use crate::shard::{self, ShardMessage};
 use pyralog_access::{Access, Caller};
@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 /// The internal log with the state of all share groups.
 pub const SHARE_STATE_LOG: &str = "__share_group_state";
 /// A failover of a shard fits into this time.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// The parts of the node that share groups use.
@@ -84,7 +84,7 @@ impl Shares {
             access,
             clock,
             entropy,
-            memory: ShareMemory::new(ByUse {
+            memory: ShareMemory::new(PerBudget {
                 unfinished: memory_bytes / 2,
                 dead: memory_bytes / 3,
             }),
@@ -93,7 +93,7 @@ impl Shares {
             shards: Mailboxes::new(),
         }));
         shares.offer(|shares, request| async move { shares.ask_own_shard(request).await });
-        shares.offer(|shares, order| async move { shares.carry_out(order).await });
+        shares.offer(|shares, request| async move { shares.answer_as_leader(request).await });
         shares
     }
 
@@ -143,30 +143,30 @@ impl Shares {
         }
     }
 
-    pub(crate) async fn order(
+    pub(crate) async fn ask_group(
         &self,
         group: &str,
-        order: GroupOrder,
+        request: GroupRequest,
     ) -> Result<ShardReply, ApiError> {
         match self.shard_count()? {
             0 => Err(no_group(group)),
             shards => {
                 self.ask_shard(
                     coordinator_of(group, shards),
-                    ShardOrder::Group(group.to_owned(), order),
+                    ShardRequest::Group(group.to_owned(), request),
                 )
                 .await
             }
         }
     }
 
-    /// Repeats the order while the leader of the shard changes.
+    /// Repeats the request while the leader of the shard changes.
     pub(crate) async fn ask_shard(
         &self,
         shard: u32,
-        order: ShardOrder,
+        request: ShardRequest,
     ) -> Result<ShardReply, ApiError> {
-        let (deadline, request) = (Instant::now() + ORDER_TIMEOUT, ShardRequest { shard, order });
+        let (deadline, request) = (Instant::now() + REQUEST_TIMEOUT, ShardCall { shard, request });
         let attempt = || async {
             let partition = self.log.partition(shard).ok_or_else(shard_away)?;
             match partition.leader().ok_or_else(shard_away)? {
@@ -192,11 +192,11 @@ impl Shares {
 
     async fn ask_own_shard(
         &self,
-        ShardRequest { shard, order }: ShardRequest,
+        ShardCall { shard, request }: ShardCall,
     ) -> Result<ShardReply, ApiError> {
         self.log.partition(shard).ok_or_else(shard_away)?.led()?;
         let (reply, result) = oneshot::channel();
-        self.shards.open(&shard).send((order, reply)).await.map_err(|_| shard_away())?;
+        self.shards.open(&shard).send((request, reply)).await.map_err(|_| shard_away())?;
         result.await.map_err(|_| shard_away())?
     }
 

@@ -1,6 +1,6 @@
 //! A worker on the node that leads its partitions: it takes records, waits for them, and acknowledges them.
 
-use crate::partition::{QueueKey, QueueMessage, Reply, TakeOrder};
+use crate::partition::{QueueKey, QueueMessage, Reply, TakeRequest};
 use crate::queue::{Acknowledgement, LockOwner};
 use crate::shares::Shares;
 use futures::future::join_all;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 /// The most queues that run on a node.
 const QUEUES_MAX: usize = 50_000;
@@ -29,7 +29,7 @@ pub struct TakeLimits {
     /// The most bytes of uncompressed records.
     pub bytes_max: usize,
     /// How long it waits for a read from the disk or the bucket.
-    pub patience: Duration,
+    pub read_timeout: Duration,
 }
 
 /// The records that a take has locked in one partition.
@@ -45,6 +45,8 @@ pub struct TakenRecords {
     pub(crate) bytes: usize,
     /// No other record may be sent with this one.
     pub(crate) is_alone: bool,
+    /// The take has reached the end of the log.
+    pub(crate) is_at_end: bool,
 }
 
 /// Consecutive locked offsets.
@@ -102,14 +104,14 @@ impl ShareWorker {
         let first = self.shares.entropy.next_u64() as usize % mailboxes.len().max(1);
         mailboxes.rotate_left(first);
         let (mut deadline, mut has_records) =
-            (Instant::now() + limits.patience + LOAD_TIMEOUT, false);
+            (Instant::now() + limits.read_timeout + LOAD_TIMEOUT, false);
         for (id, mailbox) in mailboxes {
-            let order = |reply| {
-                QueueMessage::Take(TakeOrder { owner: self.owner, limits, has_records, reply })
+            let request = |reply| {
+                QueueMessage::Take(TakeRequest { owner: self.owner, limits, has_records, reply })
             };
             // The caller may drop this future after the queue has locked records.
             self.used.lock().expect("no holder panics").insert(id);
-            match call(&mailbox, deadline, order).await {
+            match call(&mailbox, deadline, request).await {
                 Ok(taken) if taken.ranges.is_empty() => {}
                 Ok(taken) => {
                     (has_records, deadline) = (true, deadline.min(Instant::now() + LINGER));
@@ -124,6 +126,33 @@ impl ShareWorker {
             }
         }
         results
+    }
+
+    /// Undoes a take that has fewer bytes than `bytes_min`, although it had room and got all records. That is no attempt. Returns true if it has done so.
+    pub async fn undo_small_take(
+        &self,
+        results: &[(PartitionId, Result<TakenRecords, ApiError>)],
+        limits: TakeLimits,
+        bytes_min: usize,
+    ) -> bool {
+        let taken = || results.iter().filter_map(|(id, taken)| Some((id, taken.as_ref().ok()?)));
+        let has_room = taken().fold(limits, |rest, (_, it)| rest.after(it)).records_max > 0;
+        // The next record may not fit, so a take cannot always come close to its limit.
+        let bytes_min = bytes_min.min(limits.bytes_max / 2);
+        if !has_room
+            || taken().any(|(_, it)| !it.is_at_end)
+            || !(1..bytes_min).contains(&taken().map(|(_, it)| it.bytes).sum())
+        {
+            return false;
+        }
+        for (id, taken) in taken() {
+            if let Some(mailbox) = self.shares.queues.find(&self.key(*id)) {
+                let unlock = mailbox.send(QueueMessage::Unlock(self.owner, taken.ranges.clone()));
+                // Otherwise the locks expire.
+                let _ = timeout(LOAD_TIMEOUT, unlock).await;
+            }
+        }
+        true
     }
 
     /// Returns partitions that may have a record now, or none at the deadline. A take must have started their queues.
@@ -187,7 +216,7 @@ impl TakeLimits {
         TakeLimits {
             records_max: if is_full { 0 } else { self.records_max - taken.records },
             bytes_max: self.bytes_max.saturating_sub(taken.bytes),
-            patience: self.patience.min(LINGER),
+            read_timeout: self.read_timeout.min(LINGER),
         }
     }
 }

@@ -147,6 +147,12 @@ impl Tier {
 }
 
 impl ClusterView {
+    /// How long groups keep their state in a deleted log for its restore.
+    pub fn deleted_log_retention(&self) -> Duration {
+        // The sweep that removes the log from the bucket comes some time after the delay.
+        self.tier.as_ref().map_or(Duration::ZERO, |tier| tier.delete_delay.saturating_mul(2))
+    }
+
     /// The bucket of this node.
     ///
     /// # Errors

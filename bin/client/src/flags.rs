@@ -102,6 +102,14 @@ pub fn parse_unix_ms(text: &str) -> Result<i64, String> {
     })
 }
 
+/// Reads the value of `--set`.
+pub fn parse_key_value(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
+        _ => Err("expected KEY=VALUE".into()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,7 +4,7 @@ mod progress;
 
 use super::produce::read_schema_argument;
 use crate::client::{Resource, block_on};
-use crate::flags::ApiFlags;
+use crate::flags::{ApiFlags, parse_key_value};
 use crate::restore::RestoreLogArguments;
 use clap::{Args, Subcommand};
 use progress::with_progress;
@@ -114,13 +114,6 @@ pub struct AlterArguments {
     pub validate_only: bool,
     #[command(flatten)]
     pub api: ApiFlags,
-}
-
-fn parse_key_value(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err("expected KEY=VALUE".into()),
-    }
 }
 
 pub fn run(command: LogCommand) -> Result<(), Failure> {

@@ -6,7 +6,7 @@ mod verify;
 pub use report::describe_plan;
 
 use crate::client::{ApiClient, block_on, encode_path_segment};
-use crate::flags::ApiFlags;
+use crate::flags::{ApiFlags, parse_key_value};
 use clap::{Args, Subcommand};
 use pyralog_api::{
     CreateMirrorRequest, MirrorList, MirrorPlan, MirrorStatus, PromoteMirrorRequest,
@@ -110,7 +110,7 @@ pub struct CreateMirrorArguments {
     #[arg(long, value_name = "NUMBER")]
     replication_factor: Option<u16>,
     /// A setting of the new logs, instead of the source's; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = parse_setting)]
+    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = parse_key_value)]
     settings: Vec<(String, String)>,
     #[command(flatten)]
     api: ApiFlags,
@@ -292,9 +292,4 @@ fn path_of(name: &str) -> String {
 
 fn parse_rate(text: &str) -> Result<u64, String> {
     parse_bytes(text.trim_end_matches("/s")).ok_or_else(|| "give a size, such as 50MB".to_owned())
-}
-
-fn parse_setting(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("write it as KEY=VALUE")?;
-    Ok((key.to_owned(), value.to_owned()))
 }

@@ -22,7 +22,11 @@ async fn rows(session: ShareSession, table: ShareTable) -> Result<Vec<Value>, Ap
         }
         return Ok(rows);
     }
-    for group in session.describe_all(table == ShareTable::Partitions { with_ages: true }).await? {
+    let groups = match table {
+        ShareTable::Partitions { with_ages } => session.describe_all(with_ages).await?,
+        _ => session.describe_all_members().await?,
+    };
+    for group in groups {
         let first = rows.len();
         match table {
             ShareTable::Members => rows.extend(group.members.iter().map(

@@ -11,6 +11,7 @@ from . import (
     mirrors,
     monitoring,
     pages,
+    queues,
     schemas,
     tour,
 )
@@ -23,6 +24,7 @@ SCENARIOS = {
     "access": access.changes_reach_the_node,
     "mirrors": mirrors.the_view_shows_progress_and_errors,
     "schemas": schemas.subjects_and_values_are_shown,
+    "queues": queues.a_worker_sees_and_retries_its_queue,
     "backups": backups.the_view_shows_points_and_errors,
     "pages": pages.pages_have_each_record_once,
     "monitoring": monitoring.dashboard_and_alerts_use_real_metrics,

@@ -15,8 +15,11 @@ SCENARIOS: Scenarios = {
     "kinds-of-logs": logs.only_records_that_exist_are_offered,
     "restored": logs.a_queue_goes_on_in_a_tiered_log_and_after_restores,
     "rolled-back": logs.new_records_at_lost_offsets_are_offered,
+    "stale-node": logs.a_node_that_has_missed_a_restore_takes_no_queue,
+    "slow-restore": logs.a_queue_outlasts_a_slow_restore,
     "secure": rights.each_letter_needs_the_rights_of_its_author,
     "lost-shard": faults.an_acceptance_waits_for_its_commit,
+    "paused-node": faults.a_paused_node_stops_no_work_in_other_partitions,
     "kills": partial(faults.workers_share_a_queue_under_faults, 20_000, 2),
     "many-kills": partial(faults.workers_share_a_queue_under_faults, 1_000_000, 9),
 }

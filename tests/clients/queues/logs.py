@@ -1,6 +1,9 @@
 """Queues on logs that hide, remove or lose records."""
 
+import os
 import shutil
+import signal
+import subprocess
 import time
 from datetime import UTC, datetime
 
@@ -12,6 +15,7 @@ from schemas.losses import copy
 from tiering.cluster import Cluster
 from tiering.log import BACKED_UP, TIERED, Log
 from tiering.servers.folder import Folder
+from tiering.servers.web import send
 
 from .commands import warnings
 from .group import Group, produce, values
@@ -60,8 +64,6 @@ def only_records_that_exist_are_offered(site: Site) -> None:
         return str(states.read()[0]["value"])
 
     eventually(first_value, lambda it: it == "new", "the compaction")
-    # A queue keeps the records that it has read for a second, and can offer them meanwhile.
-    time.sleep(1.1)
     equal(set(values(group.take())), {"new"})
     group.wait_for(expired=1)
 
@@ -103,6 +105,8 @@ def a_queue_goes_on_in_a_tiered_log_and_after_restores(site: Site) -> None:
     log = Log(old, "jobs").create(TIERED, partitions=1)
     for start in range(0, 500, 50):
         produce(old, "jobs", (f"{number:1000}" for number in range(start, start + 50)))
+        if start == 0:
+            early = datetime.now(UTC).isoformat()
     log.wait_cold()
     group = Group(old).create("--dead-letters=dead")
     group.work(1, "reject")
@@ -112,11 +116,20 @@ def a_queue_goes_on_in_a_tiered_log_and_after_restores(site: Site) -> None:
     old.run("backup", "now")
     until = datetime.now(UTC).isoformat()
     log.delete()
-    # A look at the group must not replace its state by that of a mistaken log.
+    # A look at a restore that ends too early must not lower the state of the group.
+    old.run("log", "restore", "jobs", "--until", early)
+    group.wait_for(waiting=0, delayed=1)
+    old.run("status")
+    log.delete()
+    # Work in a mistaken log must not replace the state of the group.
     log.create({}, partitions=1)
-    group.wait_for(waiting=0, start=0)
+    group.wait_for(waiting=0, start=0, delayed=0)
+    produce(old, "jobs", "m")
+    equal(values(group.work(1)), ["m"])
+    old.run("group", "reset", "g", "--log=jobs", "--to-earliest")
     log.delete()
     old.run("log", "restore", "jobs", "--until", until)
+    group.wait_for(waiting=300, delayed=1, dead=1)
     equal([job["offset"] for job in group.work(100)], list(range(200, 300)))
     old.run("backup", "now")
     old.destroy()
@@ -137,12 +150,13 @@ def new_records_at_lost_offsets_are_offered(site: Site) -> None:
     log = Log(cluster, "jobs").create(BACKED_UP, partitions=1, replication_factor=1)
     groups, host = [Group(cluster, it).create() for it in "ghi"], cluster.pyramids[log.leader()]
     produce(cluster, "jobs", "a")
+    equal(groups[2].end("release", groups[2].take(), delay_ms=3_600_000), {"acknowledged": 1})
     host.stop()
     copy(host.data, f"{host.data}.archive")
     cluster.start(host.name)
     produce(cluster, "jobs", "bc")
     for group in groups:
-        equal(values(group.work(2)), ["a", "b"])
+        equal(values(group.work(1 if group is groups[2] else 2))[-1], "b")
         equal(group.end("release", group.take(), delay_ms=3_600_000), {"acknowledged": 1})
     cluster.kill(host.name)
     shutil.rmtree(host.data)
@@ -157,4 +171,60 @@ def new_records_at_lost_offsets_are_offered(site: Site) -> None:
     cluster.run("backup", "now")
     log.delete()
     cluster.run("log", "restore", "jobs")
+    counts = eventually(
+        lambda: cluster.get(groups[2].path)["share"]["partitions"][0],
+        lambda it: it["waiting"] is not None,
+        "the restored log",
+    )
+    equal([counts["waiting"], counts["delayed"]], [3, 1])
     equal(values(groups[2].take(wait_ms=20_000)), ["x", "y", "z"])
+
+
+def a_node_that_has_missed_a_restore_takes_no_queue(site: Site) -> None:
+    cluster = Cluster(site, Folder(site.folder), pyramids=3)
+    log = Log(cluster, "jobs").create(BACKED_UP, partitions=1, replication_factor=1)
+    group, host = Group(cluster).create(), cluster.pyramids[log.leader()]
+    produce(cluster, "jobs", "abc")
+    equal(values(group.work(1)), ["a"])
+    Log(cluster, "__share_group_state").wait_in_sync()
+    cluster.run("backup", "now")
+    cluster.kill(host.name)
+    log.delete()
+    cluster.run("log", "restore", "jobs")
+    equal(values(group.work(1)), ["b"])
+    # Without an Obelisk, the node still believes in the deleted log.
+    os.kill(cluster.obelisk.pid, signal.SIGSTOP)
+    host.spawn()
+
+    def take_there() -> str:
+        try:
+            return str(send(host.http, "POST", f"{group.path}/take", b'{"log": "jobs"}').body)
+        except ConnectionError:
+            return ""
+
+    eventually(take_there, lambda it: "records" in it or "deleted" in it, "the old node")
+    os.kill(cluster.obelisk.pid, signal.SIGCONT)
+    cluster.run("group", "alter", "g", "--attempts=6")
+    equal(values(group.take(wait_ms=20_000)), ["c"])
+
+
+def a_queue_outlasts_a_slow_restore(site: Site) -> None:
+    cluster = Cluster(site, store := Folder(site.folder), tier_delete_delay="8s")
+    log, group = Log(cluster, "jobs").create(BACKED_UP, partitions=1), Group(cluster).create()
+    produce(cluster, "jobs", "ab")
+    equal(values(group.work(1)), ["a"])
+    cluster.run("backup", "now")
+    paths = [store.root / name for name in cluster.objects(f"{log.prefix}objects/")]
+    objects = {path: path.read_bytes() for path in paths}
+    log.delete()
+    for path in paths:
+        path.unlink()
+    with subprocess.Popen(cluster.command("log", "restore", "jobs", "--no-verify")) as restore:
+        # A shard looks every 10 s for queues whose logs have been deleted for 16 s.
+        time.sleep(42)
+        equal(restore.poll(), None)
+        for path, content in objects.items():
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(content)
+        equal(restore.wait(60), 0)
+    equal(values(group.take(wait_ms=20_000)), ["b"])

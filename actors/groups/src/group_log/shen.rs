@@ -120,8 +120,7 @@ impl GroupLogs for ShenLogs {
     }
 
     fn deleted_log_retention(&self) -> Duration {
-        // The sweep that removes the log from the bucket comes some time after the delay.
-        self.shen.view().tier().map_or(Duration::ZERO, |tier| tier.delete_delay.saturating_mul(2))
+        self.shen.view().deleted_log_retention()
     }
 
     fn watch_log_numbers(&self) -> watch::Receiver<LogNumbers> {

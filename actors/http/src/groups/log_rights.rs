@@ -30,10 +30,9 @@ pub async fn hide_logs(
         member.assigned.retain(|assigned| context.caller.may_see(ResourceType::Log, &assigned.log));
     }
     if let Some(share) = &mut group.share {
-        share.retain_logs(|log| context.caller.may_see(ResourceType::Log, log));
-        if !context.caller.may(Operation::DescribeConfigs, ResourceType::Group, &share.name) {
-            share.settings.clear();
-        }
+        let sees_settings =
+            context.caller.may(Operation::DescribeConfigs, ResourceType::Group, &share.name);
+        share.restrict(sees_settings, |log| context.caller.may_see(ResourceType::Log, log));
     }
     Ok(Json(group).into_response())
 }

@@ -25,7 +25,7 @@ pub async fn reset_offsets(
     PathName(group): PathName,
     JsonBody(request): JsonBody<ResetOffsetsRequest>,
 ) -> Result<Json<ResetOffsetsResponse>, HttpError> {
-    let found = find_group(&context, &group).await?;
+    let found = find_group(&context, &group, true).await?;
     let has_members = match &found {
         FoundGroup::Consumer(it) => it.summary.state != GroupState::Empty,
         FoundGroup::Share(it) => !it.members.is_empty(),

@@ -1,17 +1,21 @@
 //! DescribeGroups: the state and the members of groups. A missing group has the state `Dead` and
-//! no error, as at Kafka. A group that the request names twice is described once, so that the
-//! response cannot be many times larger than the request.
+//! no error, as at Kafka before version 6. Clients rely on that, so version 6 refuses only share groups. A group that the
+//! request names twice is described once, so that the response cannot be many times larger than the request.
 
 use crate::context::KafkaContext;
 use crate::handlers::authorized_operations::{if_requested, of_group};
-use crate::kafka_errors::{NONE, group_error};
+use crate::handlers::shares::coordinator_error;
+use crate::kafka_errors::{GROUP_ID_NOT_FOUND, NONE, group_error};
 use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedMessage, WireWriter};
-use pyralog_groups::{DescribedMember, GroupDescription};
+use pyralog_groups::{DescribedMember, GroupDescription, GroupState};
+use pyralog_model::ErrorCode;
 
 /// The first version with authorized operations.
 const OPERATIONS_SINCE: i16 = 3;
+/// The first version with error messages, and with GROUP_ID_NOT_FOUND.
+const MESSAGES_SINCE: i16 = 6;
 
 /// The names in the request, sorted and without duplicates, and whether it requests authorized
 /// operations.
@@ -37,9 +41,9 @@ pub(crate) async fn handle(
     }
     out.count(names.len());
     for name in names {
-        match async { request.groups(context, name)?.describe(name).await }.await {
+        match describe(context, request, name).await {
             Ok(group) => write_group(version, name, &group, &mut out),
-            Err(error) => write_group_error(name, group_error(&error), &mut out),
+            Err(error) => write_group_error(version, name, error, &mut out),
         }
         if version >= OPERATIONS_SINCE {
             out.i32(if_requested(include_operations, || of_group(&request.caller, name)));
@@ -50,8 +54,28 @@ pub(crate) async fn handle(
     Ok(KafkaResponse::written(request, &mut out).with_permit(memory))
 }
 
+async fn describe(
+    context: &KafkaContext,
+    request: &KafkaRequest,
+    name: &str,
+) -> Result<GroupDescription, i16> {
+    let group = async { request.groups(context, name)?.describe(name).await }.await;
+    let group = group.map_err(|error| group_error(&error))?;
+    if request.version < MESSAGES_SINCE || group.summary.state != GroupState::Dead {
+        return Ok(group);
+    }
+    match request.shares(context).describe_members(name).await {
+        Ok(_) => Err(GROUP_ID_NOT_FOUND),
+        Err(error) if error.code == ErrorCode::GroupNotFound => Ok(group),
+        Err(error) => Err(coordinator_error(error).0),
+    }
+}
+
 fn write_group(version: i16, name: &str, group: &GroupDescription, out: &mut WireWriter) {
     out.error_code(NONE);
+    if version >= MESSAGES_SINCE {
+        out.null_string();
+    }
     out.string(name);
     out.string(group.summary.state.as_str());
     out.string(&group.summary.protocol_type);
@@ -73,8 +97,11 @@ fn write_member(version: i16, member: &DescribedMember, out: &mut WireWriter) {
     out.end_struct();
 }
 
-fn write_group_error(name: &str, error: i16, out: &mut WireWriter) {
+fn write_group_error(version: i16, name: &str, error: i16, out: &mut WireWriter) {
     out.error_code(error);
+    if version >= MESSAGES_SINCE {
+        out.nullable_string((error == GROUP_ID_NOT_FOUND).then_some("a share group has this name"));
+    }
     out.string(name);
     out.string(""); // state
     out.string(""); // protocol type

@@ -54,7 +54,7 @@ const LARGE_REQUEST_WAIT_MAX: Duration = Duration::from_millis(100);
 const APPEND_BATCHING_DELAY: Duration = Duration::from_millis(5);
 
 /// How often a waiting fetch looks at the rights and the quota of its user.
-const RECHECK_INTERVAL: Duration = Duration::from_millis(600);
+pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_millis(600);
 
 /// What a connection keeps between its fetches.
 #[derive(Default)]

@@ -69,23 +69,26 @@ pub(crate) async fn handle(
     let listed = listed.await;
     let error = listed.as_ref().err().copied().unwrap_or(NONE);
     let (groups, shared) = listed.unwrap_or_default();
-    // Reserve everything at once: a growing buffer would take up to three times the bytes.
-    let bytes =
-        groups.iter().map(|group| group.group.len() + group.protocol_type.len() + GROUP_BYTES_MAX);
-    let capacity = bytes.sum::<usize>() + GROUP_BYTES_MAX;
-    let mut out = WireWriter::new(request.is_flexible(), capacity);
-    if version >= 1 {
-        out.i32(0); // throttle time
-    }
-    out.error_code(error);
-    out.count(groups.len() + shared.len());
+    let count = groups.len() + shared.len();
     let groups = groups
         .iter()
         .map(|it| (&it.group, &it.protocol_type, it.state.as_str(), it.group_type.as_str()));
     let shared = shared
         .iter()
         .map(|it| (&it.name, &it.protocol_type, it.state.as_str(), it.group_type.as_str()));
-    for (name, protocol_type, state, group_type) in groups.chain(shared) {
+    let rows = groups.chain(shared);
+    // Reserve everything at once: a growing buffer would take up to three times the bytes.
+    let bytes = rows
+        .clone()
+        .map(|(name, protocol_type, ..)| name.len() + protocol_type.len() + GROUP_BYTES_MAX);
+    let capacity = bytes.sum::<usize>() + GROUP_BYTES_MAX;
+    let mut out = WireWriter::new(request.is_flexible(), capacity);
+    if version >= 1 {
+        out.i32(0); // throttle time
+    }
+    out.error_code(error);
+    out.count(count);
+    for (name, protocol_type, state, group_type) in rows {
         out.string(name);
         out.string(protocol_type);
         if version >= 4 {

@@ -53,6 +53,16 @@ enum RequestedTopics<'a> {
     },
 }
 
+impl RequestedTopics<'_> {
+    /// Those that exist.
+    fn logs(&self, context: &KafkaContext) -> Vec<Arc<LogMetadata>> {
+        let view = context.view();
+        let RequestedTopics::Listed { names, topic_ids } = self else { return view.logs() };
+        let by_id = topic_ids.iter().map(|id| view.log_by_topic_id(*id));
+        names.iter().map(|name| view.log(name)).chain(by_id).flatten().collect()
+    }
+}
+
 /// A log with the copies of each partition.
 struct Topic {
     log: Arc<LogMetadata>,
@@ -170,6 +180,8 @@ pub(crate) async fn handle(
 ) -> Result<KafkaResponse, CloseReason> {
     let body = MetadataRequest::read(request)?;
     let format = body.format;
+    // A share consumer drops its acknowledgements for each partition that seems to have no leader.
+    context.view().wait_for_leaders_after_pause(|| body.topics.logs(context)).await;
     let down = context.view().offline_brokers(context.listener_name(addresses));
     let mut out = WireWriter::new(request.is_flexible(), 256 + 2 * request.body.len());
     write_brokers(context, addresses, request.version, &mut out);

@@ -6,6 +6,7 @@ use super::requests::topic;
 use crate::{KafkaArguments, KafkaSettings, ProducerIdSource, kafka_children};
 use pyralog_behaviour::{SupervisionTree, TreeNode};
 use pyralog_model::{ApiError, PartitionId, ProducerId};
+use pyralog_shares::Shares;
 use pyralog_shen::Shen;
 use pyralog_shen::test_node::TestMachine;
 use std::future::ready;
@@ -31,6 +32,7 @@ pub struct Harness {
     pub address: SocketAddr,
     pub tree: SupervisionTree,
     pub shen: Shen,
+    pub shares: Shares,
     machine: TestMachine,
 }
 
@@ -74,13 +76,13 @@ impl Harness {
             access: node::open_access(),
             shen: shen.clone(),
             groups,
-            shares,
+            shares: shares.clone(),
             producer_ids,
             settings,
             metrics: Default::default(),
         };
         children.extend(kafka_children(arguments));
-        Harness { address, tree: pyramid.supervise(children).await, shen, machine }
+        Harness { address, tree: pyramid.supervise(children).await, shen, shares, machine }
     }
 
     pub async fn connect(&self) -> Client {

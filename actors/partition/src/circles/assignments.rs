@@ -46,6 +46,9 @@ pub(super) async fn assign_roles(
         }
         // One late timer is a pause of the process. Two in a row are overload.
         let delay = due.elapsed();
+        if delay >= timeout {
+            *circles.lock_resumed_at() = Some(circles.now());
+        }
         let lasting = delay.min(std::mem::replace(&mut last_delay, delay));
         circles.lock_patience().add_delay(circles.now(), lasting);
     }

@@ -1,12 +1,12 @@
 //! Loads the state of a queue from its shard, and writes it there. A write is repeated until the shard takes or fences it.
 
 use super::{Activity, Event, QueueKey, Reply, RunningQueue};
-use crate::memory::ByUse;
+use crate::memory::PerBudget;
 use crate::queue::Queue;
 use crate::settings::ShareSettings;
-use crate::shard::orders::{GroupOrder, QueueOrder, ShardReply};
 use crate::shard::queues::KEYS_PER_MESSAGE;
 use crate::shard::records::WritePosition;
+use crate::shard::requests::{GroupRequest, QueueRequest, ShardReply};
 use crate::shares::{Shares, unexpected_reply};
 use pyralog_model::{ApiError, ErrorCode, PartitionId};
 use std::collections::VecDeque;
@@ -21,11 +21,11 @@ type WaitingReplies = Vec<(Reply<u64>, u64)>;
 
 pub(super) struct StateWrites {
     pub(super) activity: Activity,
-    pub(super) is_shard_full: ByUse<bool>,
-    /// The position after the last order that was made.
+    pub(super) is_shard_full: PerBudget<bool>,
+    /// The position after the last request that was made.
     position: WritePosition,
-    /// The orders of the current round, and the replies that follow them.
-    orders: VecDeque<QueueOrder>,
+    /// The requests of the current round, and the replies that follow them.
+    requests: VecDeque<QueueRequest>,
     replies: WaitingReplies,
     next_replies: WaitingReplies,
     check_at: Instant,
@@ -47,21 +47,31 @@ impl RunningQueue {
     pub(super) async fn load(shares: &Shares, key: &QueueKey) -> Result<RunningQueue, ApiError> {
         let (records, id) = (shares.shen.records(), key.id);
         let log_name = shares.shen.view().log_by_number(id.log)?.name.to_string();
-        let ask = |order| shares.order(&key.group, queue_order(&log_name, id, order));
+        let ask = |request| shares.ask_group(&key.group, queue_request(&log_name, id, request));
         // A deposed leader must neither fence its successor nor write.
         records.confirm_leadership(id).await?;
-        let loaded = ask(QueueOrder::Load { writer: shares.entropy.next_u64() | 1 }).await?;
-        let ShardReply::Loaded { group, position, state } = loaded else {
+        let loaded =
+            ask(QueueRequest::Load { writer: shares.entropy.next_u64() | 1, log: id.log }).await?;
+        let ShardReply::Loaded { group, position, state, earlier } = loaded else {
             return Err(unexpected_reply());
         };
         records.confirm_leadership(id).await?;
+        let own_log = Some(state.log).filter(|log| shares.continues(id, *log));
+        let newer = earlier
+            .into_iter()
+            .filter(|(_, log)| Some(*log) > own_log && shares.continues(id, *log));
+        let to = newer.max_by_key(|(_, log)| *log).map(|(generation, _)| generation);
+        if to.is_some() || own_log.is_none() && state.next > 0 {
+            ask(QueueRequest::Switch { position, to }).await?;
+            return Err(ApiError::new(ErrorCode::Fenced, "another log had this name before"));
+        }
         let watermarks = records.watermarks(id)?;
         let end = shares.unchanged_end(id, state.log, state.epoch).await?;
         let mut queue = Queue::load(ShareSettings::parse(&group.settings)?, &state, end);
         let mut from = Some(0);
         while let Some(offset) = from {
             let ShardReply::Parked(keys) =
-                ask(QueueOrder::ListParked { position, from: offset }).await?
+                ask(QueueRequest::ListParked { position, from: offset }).await?
             else {
                 return Err(unexpected_reply());
             };
@@ -76,9 +86,9 @@ impl RunningQueue {
         }
         let writes = StateWrites {
             activity: Activity::default(),
-            is_shard_full: ByUse::default(),
+            is_shard_full: PerBudget::default(),
             position,
-            orders: VecDeque::new(),
+            requests: VecDeque::new(),
             replies: Vec::new(),
             next_replies: Vec::new(),
             check_at: Instant::now() + CHECK_INTERVAL,
@@ -104,14 +114,15 @@ impl RunningQueue {
     pub(super) fn start_write(&mut self) {
         if !self.writes.activity.may_start() {
             return;
-        } else if self.writes.orders.is_empty() {
+        } else if self.writes.requests.is_empty() {
             self.begin_round();
         }
-        if let Some(order) = self.writes.orders.front() {
+        if let Some(request) = self.writes.requests.front() {
             let (shares, group) = (self.shares.clone(), self.key.group.clone());
-            let order = queue_order(&self.log_name, self.key.id, order.clone());
-            self.events
-                .push(Box::pin(async move { Event::Stored(shares.order(&group, order).await) }));
+            let request = queue_request(&self.log_name, self.key.id, request.clone());
+            self.events.push(Box::pin(async move {
+                Event::Stored(shares.ask_group(&group, request).await)
+            }));
             self.writes.activity.is_running = true;
         }
     }
@@ -126,7 +137,7 @@ impl RunningQueue {
                 whole.chunks(KEYS_PER_MESSAGE).map(|it| (it, None)).chain([(rest, Some(state))])
             {
                 writes.position.sequence += 1;
-                writes.orders.push_back(QueueOrder::Write {
+                writes.requests.push_back(QueueRequest::Write {
                     position: writes.position,
                     changes: changes.to_vec(),
                     state,
@@ -134,10 +145,10 @@ impl RunningQueue {
             }
         }
         if writes.check_at <= Instant::now()
-            || writes.orders.is_empty() && !writes.next_replies.is_empty()
+            || writes.requests.is_empty() && !writes.next_replies.is_empty()
         {
             writes.check_at = Instant::now() + CHECK_INTERVAL;
-            writes.orders.push_back(QueueOrder::Check(writes.position));
+            writes.requests.push_back(QueueRequest::Check(writes.position));
         }
         writes.replies = std::mem::take(&mut writes.next_replies);
     }
@@ -163,8 +174,8 @@ impl RunningQueue {
         if writes.is_shard_full.unfinished && self.queue.delayed() > 0 {
             writes.check_at = writes.check_at.min(Instant::now() + FULL_SHARD_CHECK_INTERVAL);
         }
-        writes.orders.pop_front();
-        if writes.orders.is_empty() {
+        writes.requests.pop_front();
+        if writes.requests.is_empty() {
             self.queue.end_write();
             writes.replies.drain(..).for_each(|(reply, value)| _ = reply.send(Ok(value)));
         }
@@ -172,6 +183,6 @@ impl RunningQueue {
     }
 }
 
-fn queue_order(log: &str, id: PartitionId, order: QueueOrder) -> GroupOrder {
-    GroupOrder::Queue { log: log.to_owned(), partition: id.partition.0, order }
+fn queue_request(log: &str, id: PartitionId, request: QueueRequest) -> GroupRequest {
+    GroupRequest::Queue { log: log.to_owned(), partition: id.partition.0, request }
 }

@@ -5,7 +5,7 @@ use super::{Activity, Event, Reply, RunningQueue};
 use crate::queue::schedule::Schedule;
 use crate::queue::{LockOwner, Queue, QueueTime};
 use crate::worker::{LockedRange, TakeLimits, TakenRecords};
-use pyralog_model::{ApiError, BATCH_HEADER_BYTES, IndexedBatch};
+use pyralog_model::{ApiError, BATCH_HEADER_BYTES, CleanupSettings, IndexedBatch};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -15,7 +15,7 @@ const LINGER: Duration = Duration::from_millis(20);
 /// What a range of locked offsets adds to a response.
 const RANGE_BYTES: usize = 20;
 
-pub(crate) struct TakeOrder {
+pub(crate) struct TakeRequest {
     pub(crate) owner: LockOwner,
     pub(crate) limits: TakeLimits,
     /// Its worker has records of another partition already.
@@ -24,7 +24,7 @@ pub(crate) struct TakeOrder {
 }
 
 struct Take {
-    order: TakeOrder,
+    request: TakeRequest,
     taken: TakenRecords,
     deadline: Instant,
 }
@@ -54,9 +54,9 @@ struct LogFacts {
 }
 
 impl Takes {
-    pub(super) fn push(&mut self, order: TakeOrder) {
-        let deadline = Instant::now() + order.limits.patience;
-        self.waiting.push_back(Take { order, taken: TakenRecords::default(), deadline });
+    pub(super) fn push(&mut self, request: TakeRequest) {
+        let deadline = Instant::now() + request.limits.read_timeout;
+        self.waiting.push_back(Take { request, taken: TakenRecords::default(), deadline });
     }
 
     pub(super) fn finish_read(&mut self, result: Result<ReadBatches, ApiError>) {
@@ -86,33 +86,45 @@ impl RunningQueue {
     }
 
     pub(super) fn serve_takes(&mut self, now: QueueTime) {
-        let mut is_blocked = false;
+        let (mut is_blocked, mut has_replied) = (false, false);
         for mut take in std::mem::take(&mut self.takes.waiting) {
-            let filled = match is_blocked || take.order.reply.is_closed() {
+            let filled = match is_blocked || take.request.reply.is_closed() {
                 true => Ok(is_blocked),
                 false => self.fill_or_read(now, &mut take),
             };
             is_blocked = filled == Ok(true);
-            if is_blocked && Instant::now() < take.deadline && !take.order.reply.is_closed() {
+            if is_blocked && Instant::now() < take.deadline && !take.request.reply.is_closed() {
                 self.takes.waiting.push_back(take);
                 continue;
             }
-            take.taken.lock = self.queue.settings.lock;
+            (take.taken.lock, has_replied) = (self.queue.settings.lock, true);
             let result =
                 filled.err().filter(|_| take.taken.ranges.is_empty()).map_or(Ok(take.taken), Err);
-            if let Err(Ok(unsent)) = take.order.reply.send(result) {
-                let offsets = unsent.ranges.iter().flat_map(|range| range.first..=range.last);
-                offsets.for_each(|offset| self.queue.unlock(offset, take.order.owner));
+            if let Err(Ok(unsent)) = take.request.reply.send(result) {
+                self.unlock(take.request.owner, &unsent.ranges);
             }
         }
         self.takes.reads.retain(|read| Instant::now() < read.expires_at);
+        // The next take must not get a record that compaction removes meanwhile.
+        if has_replied && self.cleanup().is_some_and(|it| it.policy.compacts()) {
+            self.takes.reads.clear();
+        }
+    }
+
+    /// Undoes locks whose records were never sent.
+    pub(super) fn unlock(&mut self, owner: LockOwner, ranges: &[LockedRange]) {
+        let offsets = ranges.iter().flat_map(|range| range.first..=range.last);
+        offsets.for_each(|offset| self.queue.unlock(offset, owner));
+    }
+
+    fn cleanup(&self) -> Option<CleanupSettings> {
+        Some(self.shares.shen.view().log_by_number(self.key.id.log).ok()?.settings.cleanup)
     }
 
     /// Returns true if the take waits for a read.
     fn fill_or_read(&mut self, now: QueueTime, take: &mut Take) -> Result<bool, ApiError> {
         let retention_ms = self.queue.settings.is_scheduled.then(|| {
-            let cleanup =
-                self.shares.shen.view().log_by_number(self.key.id.log).ok()?.settings.cleanup;
+            let cleanup = self.cleanup()?;
             cleanup.retention_ms.filter(|_| cleanup.policy.deletes())
         });
         let (log, mut selection) = (
@@ -156,15 +168,16 @@ fn fill<'a>(
     queue: &mut Queue,
     reads: &'a VecDeque<ReadBatches>,
     (now, log): (QueueTime, LogFacts),
-    Take { order, taken, .. }: &mut Take,
+    Take { request, taken, .. }: &mut Take,
     selection: &mut Selection<'a>,
 ) -> Result<Option<u64>, ApiError> {
     let look_up = |offset| reads.iter().find_map(|read| read.look_up(offset));
-    while taken.records < order.limits.records_max && !taken.is_alone {
-        let has_records = order.has_records || taken.records > 0;
+    while taken.records < request.limits.records_max && !taken.is_alone {
+        let has_records = request.has_records || taken.records > 0;
         let Some(offer) = queue.offer() else {
             let next = queue.next();
-            if next >= log.end || !queue.may_read() {
+            taken.is_at_end = next >= log.end;
+            if taken.is_at_end || !queue.may_read() {
                 break;
             }
             match look_up(next) {
@@ -204,10 +217,10 @@ fn fill<'a>(
                     + batch.record_bytes(position)
                     + if selection.is_of(batch) { 0 } else { BATCH_HEADER_BYTES }
                     + if follows { 0 } else { RANGE_BYTES };
-                if has_records && bytes > order.limits.bytes_max {
+                if has_records && bytes > request.limits.bytes_max {
                     break;
                 }
-                let attempt = queue.lock(now, offer.offset, order.owner);
+                let attempt = queue.lock(now, offer.offset, request.owner);
                 match taken.ranges.last_mut() {
                     Some(range) if follows => range.last += 1,
                     _ => taken.ranges.push(LockedRange {
@@ -219,7 +232,7 @@ fn fill<'a>(
                 (taken.records, taken.bytes, taken.is_alone) =
                     (taken.records + 1, bytes, offer.is_alone);
                 selection.add(batch, position, taken);
-                selection.is_too_large = bytes > order.limits.bytes_max;
+                selection.is_too_large = bytes > request.limits.bytes_max;
             }
         }
     }

@@ -4,8 +4,8 @@ use super::schedule::Schedule;
 use super::stored::DeathCause;
 use super::{Acknowledgement, LockOutcome, LockOwner, Queue, QueueTime};
 use crate::settings::{DEAD_LOG_KEY, ShareSettings, given};
-use crate::shard::orders::{QueueOrder, ShardReply};
 use crate::shard::records::WritePosition;
+use crate::shard::requests::{QueueRequest, ShardReply};
 use crate::shard::tests::{TestShard, time};
 use pyralog_env::sim::SeededRandom;
 use pyralog_model::{ErrorCode, LeaderEpoch, LogNumber, Record, RecordHeader};
@@ -195,7 +195,7 @@ impl History {
             (self.shard.log.len(), self.queue.begin_write(LogNumber(1), LeaderEpoch(0)));
         self.position.sequence += 1;
         self.shard
-            .queue(QueueOrder::Write { position: self.position, changes, state: Some(state) })
+            .queue(QueueRequest::Write { position: self.position, changes, state: Some(state) })
             .unwrap();
         if commits {
             self.queue.end_write();
@@ -224,10 +224,12 @@ impl History {
     }
 
     fn load(&mut self, unchanged_end: u64) {
-        let loaded = self.shard.queue(QueueOrder::Load { writer: self.random.next_u64() });
+        let loaded = self
+            .shard
+            .queue(QueueRequest::Load { writer: self.random.next_u64(), log: LogNumber(9) });
         let Ok(ShardReply::Loaded { position, state, .. }) = loaded else { panic!() };
         let Ok(ShardReply::Parked(keys)) =
-            self.shard.queue(QueueOrder::ListParked { position, from: 0 })
+            self.shard.queue(QueueRequest::ListParked { position, from: 0 })
         else {
             panic!()
         };

@@ -1,14 +1,14 @@
 //! The stored queues of a shard: their loads, their fenced writes, and their parked records.
 
-use super::orders::{QueueOrder, QueueReport, ShardReply};
 use super::records::{QueueGeneration, StateKey, StateRecord, StoredQueue, WritePosition};
+use super::requests::{QueueReport, QueueRequest, ShardReply};
 use super::state::{ShardState, does_not_read};
-use crate::memory::ByUse;
+use crate::memory::PerBudget;
 use crate::queue::QueueTime;
 use crate::queue::stored::{Parked, QueueState};
 use pyralog_bugs::ClusterBug;
-use pyralog_model::{ApiError, ErrorCode};
-use std::collections::BTreeMap;
+use pyralog_model::{ApiError, ErrorCode, LogNumber};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most parked records in one reply or write.
 pub(crate) const KEYS_PER_MESSAGE: usize = 50_000;
@@ -54,17 +54,20 @@ impl ParkedKeys {
             .map(|(offset, it)| (*offset, *it))
     }
 
+    /// Counts only the offsets before `end`.
     pub(super) fn report(
         &self,
         now: QueueTime,
         log: &str,
-        partition: u32,
-        queue: &StoredQueue,
+        (partition, generation, state): (u32, QueueGeneration, &QueueState),
+        end: u64,
     ) -> QueueReport {
-        let QueueState { log: log_number, epoch, next, ref unfinished, counts } = queue.state;
+        let QueueState { log: log_number, epoch, next, ref unfinished, counts } = *state;
+        let next = next.min(end);
         let mut report = QueueReport {
             log: log.to_owned(),
             partition,
+            generation,
             log_number,
             epoch,
             next,
@@ -73,13 +76,14 @@ impl ParkedKeys {
             counts,
             ..Default::default()
         };
-        for run in unfinished {
+        for run in unfinished.iter().filter(|run| run.start < end) {
+            let length = run.offsets().end.min(end) - run.start;
             report.start = report.start.min(run.start);
             match run.death {
-                Some(_) => report.dying += u64::from(run.length),
+                Some(_) => report.dying += length,
                 None => {
                     (report.due, report.first_due) =
-                        (report.due + u64::from(run.length), report.first_due.min(run.start))
+                        (report.due + length, report.first_due.min(run.start))
                 }
             }
         }
@@ -88,7 +92,7 @@ impl ParkedKeys {
             run.is_some_and(|run| run.start <= offset)
         };
         for (offset, parked) in
-            self.of(queue.generation, 0).filter(|(offset, _)| !is_dying(*offset))
+            self.of(generation, 0).filter(|(offset, _)| *offset < end && !is_dying(*offset))
         {
             if parked == Parked::DEAD {
                 report.dead += 1;
@@ -107,40 +111,64 @@ impl ParkedKeys {
 }
 
 impl ShardState {
-    pub(crate) fn bytes(&self) -> ByUse<usize> {
+    pub(crate) fn bytes(&self) -> PerBudget<usize> {
         let keys: usize = self.parked.by_generation.values().map(BTreeMap::len).sum();
-        ByUse {
+        PerBudget {
             unfinished: (keys - self.parked.dead) * KEY_BYTES,
             dead: self.parked.dead * KEY_BYTES,
         }
     }
 
-    /// Deletes the queues whose partitions have been deleted for this long. `is_deleted` gets log, partition and state.
+    /// Deletes the queues whose partitions have been deleted for this long. While the memory is full, those with parked
+    /// records go at once. `is_deleted` gets log, partition, state, and the log of the partition's current queue.
     pub(crate) fn forget_deleted(
         &mut self,
         now: QueueTime,
         delay_ms: i64,
-        is_deleted: impl Fn(&str, u32, &QueueState) -> bool,
+        is_deleted: impl Fn(&str, u32, &QueueState, LogNumber) -> bool,
     ) {
-        let earlier = std::mem::take(&mut self.deleted_since_ms);
+        let known = std::mem::take(&mut self.deleted_since_ms);
+        let with_keys = self.parked.by_generation.keys().copied();
+        let evicted = BTreeSet::from_iter(with_keys.filter(|_| self.is_memory_full.unfinished));
+        let mut is_due = |log: &str, partition, generation, state: &QueueState, current| {
+            if !is_deleted(log, partition, state, current) {
+                return false;
+            } else if evicted.contains(&generation) {
+                tracing::warn!(
+                    log,
+                    partition,
+                    "share_memory is full, so a share group forgets its work in a deleted log"
+                );
+                return true;
+            }
+            let since_ms = known.get(&generation).copied().unwrap_or(now.monotonic_ms);
+            self.deleted_since_ms.insert(generation, since_ms);
+            now.monotonic_ms - since_ms >= delay_ms
+        };
         for (name, group) in &mut self.groups {
             for (log, queues) in &mut group.logs {
-                queues.retain(|partition, queue| {
-                    if !is_deleted(log, *partition, &queue.state) {
-                        return true;
-                    }
-                    let since_ms =
-                        earlier.get(&queue.generation).copied().unwrap_or(now.monotonic_ms);
-                    if now.monotonic_ms - since_ms < delay_ms {
-                        self.deleted_since_ms.insert(queue.generation, since_ms);
-                        return true;
-                    }
-                    self.unsaved
-                        .push(StateKey::Queue(name.clone(), log.clone(), *partition).deleted());
-                    self.parked.abandon(queue.generation);
-                    false
+                let due = queues.extract_if(.., |partition, it| {
+                    is_due(log, *partition, it.generation, &it.state, it.state.log)
                 });
+                for (partition, queue) in due {
+                    self.unsaved
+                        .push(StateKey::Queue(name.clone(), log.clone(), partition).deleted());
+                    self.parked.abandon(queue.generation);
+                }
             }
+        }
+        let due = self.earlier.iter().filter(|((name, log, partition, generation), state)| {
+            let current = self.groups.get(name).and_then(|it| it.logs.get(log)?.get(partition));
+            is_due(
+                log,
+                *partition,
+                *generation,
+                state,
+                current.map_or(state.log, |it| it.state.log),
+            )
+        });
+        for key in Vec::from_iter(due.map(|(key, _)| key.clone())) {
+            self.delete_earlier_queue(key);
         }
     }
 
@@ -159,12 +187,15 @@ impl ShardState {
 
     /// The queues with dying records: group, log and partition.
     pub(crate) fn queues_with_letters(&self) -> Vec<(String, String, u32)> {
-        let mut found = Vec::new();
+        let has_letters =
+            |state: &QueueState| state.unfinished.iter().any(|run| run.death.is_some());
+        let earlier = self.earlier.iter().filter(|(_, state)| has_letters(state));
+        let mut found = Vec::from_iter(
+            earlier.map(|((name, log, partition, _), _)| (name.clone(), log.clone(), *partition)),
+        );
         for (name, group) in &self.groups {
             for (log, queues) in &group.logs {
-                let dying = queues
-                    .iter()
-                    .filter(|(_, it)| it.state.unfinished.iter().any(|run| run.death.is_some()));
+                let dying = queues.iter().filter(|(_, it)| has_letters(&it.state));
                 found.extend(dying.map(|(partition, _)| (name.clone(), log.clone(), *partition)));
             }
         }
@@ -196,14 +227,36 @@ impl ShardState {
         }
     }
 
+    fn report_queue(
+        &self,
+        now: QueueTime,
+        name: &str,
+        log: &str,
+        key: (u32, QueueGeneration),
+        end: u64,
+    ) -> Option<QueueReport> {
+        let (partition, generation) = key;
+        let current = self.groups.get(name)?.logs.get(log)?.get(&partition);
+        let state = match current.filter(|it| it.generation == generation) {
+            Some(queue) => &queue.state,
+            None => self.earlier.get(&(name.to_owned(), log.to_owned(), partition, generation))?,
+        };
+        Some(self.parked.report(now, log, (partition, generation, state), end))
+    }
+
     pub(super) fn handle_queue(
         &mut self,
+        now: QueueTime,
         name: &str,
         log: String,
         partition: u32,
-        order: QueueOrder,
+        request: QueueRequest,
     ) -> Result<ShardReply, ApiError> {
-        if let QueueOrder::Load { .. } = order
+        if let QueueRequest::Report { generation, end } = request {
+            let report = self.report_queue(now, name, &log, (partition, generation), end);
+            return report.map(ShardReply::Report).ok_or_else(fenced);
+        }
+        if let QueueRequest::Load { .. } = request
             && !self
                 .group(name)?
                 .logs
@@ -217,28 +270,33 @@ impl ShardState {
         let queue =
             group.logs.get_mut(&log).and_then(|it| it.get_mut(&partition)).ok_or_else(fenced)?;
         let is_memory_full = self.is_memory_full;
-        match order {
-            QueueOrder::Load { writer } => {
+        match request {
+            QueueRequest::Load { writer, .. } => {
                 queue.position.writer = writer;
                 self.unsaved.push(record_of(name, &log, partition, queue));
-                Ok(ShardReply::Loaded {
-                    group: group.stored.clone(),
-                    position: queue.position,
-                    state: queue.state.clone(),
-                })
+                let (position, state, group) =
+                    (queue.position, queue.state.clone(), group.stored.clone());
+                let earlier = self.earlier_queues(name, &log, partition..=partition);
+                let earlier =
+                    earlier.map(|(_, generation, state)| (generation, state.log)).collect();
+                Ok(ShardReply::Loaded { group, position, state, earlier })
             }
-            QueueOrder::ListParked { position, from } if position == queue.position => {
+            QueueRequest::Switch { position, to } if position == queue.position => {
+                self.switch_queue(name, &log, partition, to);
+                Ok(ShardReply::Done)
+            }
+            QueueRequest::ListParked { position, from } if position == queue.position => {
                 Ok(ShardReply::Parked(
                     self.parked.of(queue.generation, from).take(KEYS_PER_MESSAGE).collect(),
                 ))
             }
-            QueueOrder::Check(position) if position == queue.position => {
+            QueueRequest::Check(position) if position == queue.position => {
                 Ok(ShardReply::Current { group: group.stored.clone(), is_memory_full })
             }
-            QueueOrder::Write { position, .. } if position == queue.position => {
+            QueueRequest::Write { position, .. } if position == queue.position => {
                 Ok(ShardReply::Written { is_memory_full })
             }
-            QueueOrder::Write { position, changes, state }
+            QueueRequest::Write { position, changes, state }
                 if position
                     == WritePosition {
                         sequence: queue.position.sequence + 1,
@@ -262,7 +320,7 @@ impl ShardState {
     }
 }
 
-fn record_of(name: &str, log: &str, partition: u32, queue: &StoredQueue) -> StateRecord {
+pub(super) fn record_of(name: &str, log: &str, partition: u32, queue: &StoredQueue) -> StateRecord {
     StateKey::Queue(name.to_owned(), log.to_owned(), partition).with(queue)
 }
 

@@ -27,6 +27,8 @@ pub(crate) enum StateKey {
     Queue(String, String, u32),
     /// Generation and offset. The value is a `Parked`.
     Parked(QueueGeneration, u64),
+    /// Group, log, partition and generation of a queue whose log was deleted and replaced. The value is a `QueueState`.
+    EarlierQueue(String, String, u32, QueueGeneration),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +38,7 @@ pub(crate) struct StoredShareGroup {
     /// Tells the next leader to wait for their heartbeats.
     pub(crate) has_members: bool,
     pub(crate) settings: GivenSettings,
-    /// Who has set the log for dead letters. Each letter needs this user's rights.
+    /// The user who has named the log for dead letters. Each letter needs this user's rights.
     pub(crate) letter_author: Option<StoredCaller>,
 }
 

@@ -1,5 +1,6 @@
 //! Builds the state of a shard from its records. Compaction keeps no order between keys, so parents and children meet at the end.
 
+use super::earlier;
 use super::queues::LogQueues;
 use super::records::{StateKey, StoredShareGroup, decode};
 use super::state::{ShardState, ShareGroup};
@@ -29,6 +30,13 @@ impl ShardReplay {
                     None => queues.remove(&partition),
                 };
             }
+            (StateKey::EarlierQueue(name, log, partition, generation), value) => {
+                let key = (name, log, partition, generation);
+                match value {
+                    Some(value) => self.state.earlier.insert(key, decode(value)?),
+                    None => self.state.earlier.remove(&key),
+                };
+            }
             (StateKey::Parked(generation, offset), value) => {
                 self.state.parked.set(generation, offset, value.map(decode).transpose()?)
             }
@@ -42,8 +50,11 @@ impl ShardReplay {
         for (name, stored) in groups {
             state.groups.insert(name, ShareGroup::new(stored)?);
         }
-        let used =
+        let mut used =
             BTreeSet::from_iter(queues.values().flat_map(|it| it.values()).map(|it| it.generation));
+        for (key, _) in state.earlier.extract_if(.., |key, _| !used.insert(key.3)) {
+            state.unsaved.push(earlier::state_key(key).deleted());
+        }
         let with_keys = BTreeSet::from_iter(state.parked.by_generation.keys().copied());
         state.parked.last_generation = used.last().max(with_keys.last()).copied().unwrap_or(0);
         with_keys.difference(&used).for_each(|generation| state.parked.abandon(*generation));

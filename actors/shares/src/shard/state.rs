@@ -1,14 +1,15 @@
 //! The groups of a shard, as a state machine without I/O.
 //!
-//! An order changes the state at once, and adds records to `unsaved`. A crash may keep any first part of them. So a
+//! A request changes the state at once, and adds records to `unsaved`. A crash may keep any first part of them. So a
 //! parent's record is stored after its children and deleted before them, and a replay deletes the children without one.
 
+use super::earlier::EarlierQueues;
 use super::members::{FindLog, Members, ShareHeartbeat, ShareHeartbeatResult, silence_ms_max};
-use super::orders::{GroupOrder, GroupReport, ShardOrder, ShardReply};
 use super::queues::{LogQueues, ParkedKeys};
 use super::records::{QueueGeneration, StateKey, StateRecord, StoredShareGroup};
+use super::requests::{GroupReport, GroupRequest, ShardReply, ShardRequest};
 use crate::admin::SettingChanges;
-use crate::memory::ByUse;
+use crate::memory::PerBudget;
 use crate::queue::QueueTime;
 use crate::queue::stored::QueueState;
 use crate::settings::{DEAD_LOG_KEY, ShareSettings, invalid};
@@ -18,7 +19,7 @@ use std::collections::BTreeMap;
 
 /// The limits of one shard.
 const GROUPS_MAX: usize = 10_000;
-const QUEUES_MAX: usize = 200_000;
+pub(super) const QUEUES_MAX: usize = 200_000;
 const SUBSCRIPTIONS_MAX: usize = 100_000;
 const LOGS_MAX: usize = ShareHeartbeat::LOGS_MAX;
 
@@ -35,9 +36,10 @@ pub(super) struct ShareGroup {
 #[derive(Debug, Default)]
 pub(crate) struct ShardState {
     pub(super) groups: BTreeMap<String, ShareGroup>,
+    pub(super) earlier: EarlierQueues,
     pub(super) parked: ParkedKeys,
     pub(super) loaded_ms: i64,
-    pub(crate) is_memory_full: ByUse<bool>,
+    pub(crate) is_memory_full: PerBudget<bool>,
     /// Since when the partitions of these queues are known to be deleted.
     pub(super) deleted_since_ms: BTreeMap<QueueGeneration, i64>,
     pub(crate) unsaved: Vec<StateRecord>,
@@ -72,44 +74,44 @@ impl ShardState {
     pub(crate) fn handle(
         &mut self,
         now: QueueTime,
-        order: ShardOrder,
+        request: ShardRequest,
         find_log: FindLog<'_>,
     ) -> Result<ShardReply, ApiError> {
-        let (name, order) = match order {
-            ShardOrder::Group(name, order) => (name, order),
-            ShardOrder::List { with_queues } => {
+        let (name, request) = match request {
+            ShardRequest::Group(name, request) => (name, request),
+            ShardRequest::List { with_queues } => {
                 return Ok(ShardReply::Groups(
                     self.groups.keys().map(|name| self.report(now, name, with_queues)).collect(),
                 ));
             }
         };
-        match order {
-            GroupOrder::Describe { with_queues } => {
+        match request {
+            GroupRequest::Describe { with_queues } => {
                 return Ok(ShardReply::Groups(vec![self.report(now, &name, with_queues)]));
             }
-            GroupOrder::Heartbeat(heartbeat) => {
+            GroupRequest::Heartbeat(heartbeat) => {
                 return self.heartbeat(now, &name, heartbeat, find_log);
             }
-            GroupOrder::Queue { log, partition, order } => {
-                return self.handle_queue(&name, log, partition, order);
+            GroupRequest::Queue { log, partition, request } => {
+                return self.handle_queue(now, &name, log, partition, request);
             }
-            GroupOrder::Create(settings) => self.create(&name, settings)?,
-            GroupOrder::Configure { changes, author, is_trial } => {
+            GroupRequest::Create(settings) => self.create(&name, settings)?,
+            GroupRequest::Configure { changes, author, validate_only } => {
                 let stored = self.configured(&name, changes, author)?;
-                if !is_trial {
+                if !validate_only {
                     self.store(&name, stored)?;
                 }
             }
-            GroupOrder::Delete { keeps_settings } => self.delete(&name, keeps_settings)?,
-            GroupOrder::Subscribe { log, .. } if self.group(&name)?.logs.contains_key(&log) => {}
-            GroupOrder::Subscribe { log, starts } => {
+            GroupRequest::Delete { keeps_settings } => self.delete(&name, keeps_settings)?,
+            GroupRequest::Subscribe { log, .. } if self.group(&name)?.logs.contains_key(&log) => {}
+            GroupRequest::Subscribe { log, starts } => {
                 self.set_starts(&name, log, starts, find_log)?
             }
-            GroupOrder::Reset { log, starts } => {
+            GroupRequest::Reset { log, starts } => {
                 self.check_is_empty(&name)?;
                 self.set_starts(&name, log, starts, find_log)?;
             }
-            GroupOrder::Unsubscribe { log } => {
+            GroupRequest::Unsubscribe { log } => {
                 self.check_is_empty(&name)?;
                 let queues = self
                     .group(&name)?
@@ -223,6 +225,7 @@ impl ShardState {
     }
 
     pub(super) fn delete_log(&mut self, name: &str, log: String, queues: LogQueues) {
+        self.delete_earlier_queues(name, &log);
         self.unsaved.push(StateKey::Log(name.to_owned(), log.clone()).deleted());
         for (partition, queue) in queues {
             self.unsaved.push(StateKey::Queue(name.to_owned(), log.clone(), partition).deleted());
@@ -254,9 +257,13 @@ impl ShardState {
         if let Some((unused, queues)) = unused.and_then(|it| group.logs.remove_entry(&it)) {
             self.delete_log(name, unused, queues);
         }
-        starts
-            .into_iter()
-            .for_each(|(partition, state)| self.replace_queue(name, &log, partition, state));
+        for (partition, state) in starts {
+            let old = self.group(name)?.logs[&log].get(&partition);
+            if old.is_some_and(|it| it.state.log != state.log && it.state.next > 0) {
+                self.switch_queue(name, &log, partition, None);
+            }
+            self.replace_queue(name, &log, partition, state);
+        }
         if is_new {
             self.unsaved.push(StateKey::Log(name.to_owned(), log).with(&()));
         }
@@ -323,9 +330,10 @@ impl ShardState {
             return GroupReport { name: name.to_owned(), ..GroupReport::default() };
         };
         let queues = group.logs.iter().filter(|_| with_queues).flat_map(|(log, queues)| {
-            queues
-                .iter()
-                .map(move |(partition, queue)| self.parked.report(now, log, *partition, queue))
+            let current =
+                queues.iter().map(|(partition, it)| (*partition, it.generation, &it.state));
+            let all = current.chain(self.earlier_queues(name, log, 0..=u32::MAX));
+            all.map(move |queue| self.parked.report(now, log, queue, u64::MAX))
         });
         GroupReport {
             name: name.to_owned(),

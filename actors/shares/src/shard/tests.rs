@@ -1,9 +1,9 @@
 //! The state of a shard through failovers, and the bytes of its records.
 
 use super::members::{MEMBERS_MAX, ShareHeartbeat, ShareHeartbeatResult};
-use super::orders::{GroupOrder, GroupReport, QueueOrder, ShardOrder, ShardReply};
 use super::records::{StateRecord, WritePosition};
 use super::replay::ShardReplay;
+use super::requests::{GroupReport, GroupRequest, QueueRequest, ShardReply, ShardRequest};
 use super::state::ShardState;
 use crate::admin::SettingChanges;
 use crate::queue::QueueTime;
@@ -29,21 +29,30 @@ pub(crate) struct TestShard {
 impl TestShard {
     pub(crate) fn new() -> TestShard {
         let mut shard = TestShard { partitions: 4, ..TestShard::default() };
-        shard.ask(GroupOrder::Create(None)).unwrap();
-        shard.ask(GroupOrder::Subscribe { log: "jobs".into(), starts: Vec::new() }).unwrap();
+        shard.ask(GroupRequest::Create(None)).unwrap();
+        shard.ask(GroupRequest::Subscribe { log: "jobs".into(), starts: Vec::new() }).unwrap();
         shard
     }
 
-    fn ask(&mut self, order: GroupOrder) -> Result<ShardReply, ApiError> {
-        let order = ShardOrder::Group("g".into(), order);
+    fn with_earlier_queue() -> TestShard {
+        let mut shard = TestShard::new();
+        shard.queue(QueueRequest::Load { writer: 1, log: LogNumber(9) }).unwrap();
+        shard.write(1, 1, 10).unwrap();
+        let position = WritePosition { writer: 1, sequence: 1 };
+        shard.queue(QueueRequest::Switch { position, to: None }).unwrap();
+        shard
+    }
+
+    fn ask(&mut self, request: GroupRequest) -> Result<ShardReply, ApiError> {
+        let request = ShardRequest::Group("g".into(), request);
         let reply =
-            self.state.handle(time(self.now_ms), order, &|_| Some(([0; 16], self.partitions)));
+            self.state.handle(time(self.now_ms), request, &|_| Some(([0; 16], self.partitions)));
         self.log.append(&mut self.state.unsaved);
         reply
     }
 
-    pub(crate) fn queue(&mut self, order: QueueOrder) -> Result<ShardReply, ApiError> {
-        self.ask(GroupOrder::Queue { log: "jobs".into(), partition: 0, order })
+    pub(crate) fn queue(&mut self, request: QueueRequest) -> Result<ShardReply, ApiError> {
+        self.ask(GroupRequest::Queue { log: "jobs".into(), partition: 0, request })
     }
 
     /// The next leader finds the first records, after a compaction that orders them by their keys.
@@ -76,14 +85,14 @@ impl TestShard {
         };
         let (position, changes) =
             (WritePosition { writer, sequence }, vec![(parked, Some(Parked::delayed(1 << 42, 1)))]);
-        self.queue(QueueOrder::Write { position, changes, state: Some(state) })
+        self.queue(QueueRequest::Write { position, changes, state: Some(state) })
             .map(drop)
             .map_err(|it| it.code)
     }
 
     fn report(&mut self) -> GroupReport {
         let Ok(ShardReply::Groups(mut reports)) =
-            self.ask(GroupOrder::Describe { with_queues: true })
+            self.ask(GroupRequest::Describe { with_queues: true })
         else {
             panic!()
         };
@@ -94,7 +103,7 @@ impl TestShard {
         let logs = names_logs.then(|| BTreeSet::from(["jobs".to_owned()]));
         let heartbeat =
             ShareHeartbeat { member: member.to_string(), epoch, logs, ..Default::default() };
-        let Ok(ShardReply::Heartbeat { result, .. }) = self.ask(GroupOrder::Heartbeat(heartbeat))
+        let Ok(ShardReply::Heartbeat { result, .. }) = self.ask(GroupRequest::Heartbeat(heartbeat))
         else {
             panic!()
         };
@@ -114,9 +123,9 @@ impl TestShard {
 #[test]
 fn only_the_last_loader_can_write_and_it_can_leave_no_write_out() {
     let mut shard = TestShard::new();
-    shard.queue(QueueOrder::Load { writer: 1 }).unwrap();
+    shard.queue(QueueRequest::Load { writer: 1, log: LogNumber(9) }).unwrap();
     assert_eq!([shard.write(1, 1, 10), shard.write(1, 1, 10)], [Ok(()), Ok(())]);
-    shard.queue(QueueOrder::Load { writer: 2 }).unwrap();
+    shard.queue(QueueRequest::Load { writer: 2, log: LogNumber(9) }).unwrap();
     assert_eq!(shard.write(1, 2, 11), Err(ErrorCode::Fenced));
     let before = shard.log.len();
     assert_eq!(shard.write(2, 2, 12), Ok(()));
@@ -125,7 +134,7 @@ fn only_the_last_loader_can_write_and_it_can_leave_no_write_out() {
     assert_eq!(shard.write(2, 3, 13), Err(ErrorCode::Fenced));
     assert_eq!(shard.report().queues[0].delayed, 1);
     shard
-        .ask(GroupOrder::Reset { log: "jobs".into(), starts: vec![(0, QueueState::default())] })
+        .ask(GroupRequest::Reset { log: "jobs".into(), starts: vec![(0, QueueState::default())] })
         .unwrap();
     assert_eq!(shard.write(2, 2, 12), Err(ErrorCode::Fenced));
     assert_eq!(shard.report().queues[0].delayed, 0);
@@ -135,16 +144,96 @@ fn only_the_last_loader_can_write_and_it_can_leave_no_write_out() {
 fn an_interrupted_deletion_leaves_no_record_and_nothing_for_the_next_group() {
     for kept in 1..=3 {
         let mut shard = TestShard::new();
-        shard.queue(QueueOrder::Load { writer: 1 }).unwrap();
+        shard.queue(QueueRequest::Load { writer: 1, log: LogNumber(9) }).unwrap();
         shard.write(1, 1, 10).unwrap();
         let before = shard.log.len();
-        shard.ask(GroupOrder::Delete { keeps_settings: false }).unwrap();
+        shard.ask(GroupRequest::Delete { keeps_settings: false }).unwrap();
         shard.fail_over(before + kept);
         shard.state.sweep();
         shard.log.append(&mut shard.state.unsaved);
         shard.fail_over(usize::MAX);
         assert_eq!(shard.log, []);
     }
+}
+
+#[test]
+fn a_switch_keeps_the_queue_of_a_deleted_log_through_any_crash() {
+    let load = |shard: &mut TestShard| match shard
+        .queue(QueueRequest::Load { writer: 1, log: LogNumber(9) })
+    {
+        Ok(ShardReply::Loaded { position, state, earlier, .. }) => (position, state.next, earlier),
+        other => panic!("{other:?}"),
+    };
+    let delayed = |shard: &mut TestShard| {
+        shard.state.sweep();
+        shard.report().queues.iter().map(|it| it.delayed).sum::<u64>()
+    };
+    for (kept_first, kept_second) in (0..=2).flat_map(|first| (0..=2).map(move |it| (first, it))) {
+        let mut shard = TestShard::new();
+        load(&mut shard);
+        shard.write(1, 1, 10).unwrap();
+        let (position, before) = (load(&mut shard).0, shard.log.len());
+        shard.queue(QueueRequest::Switch { position, to: None }).unwrap();
+        assert_eq!(shard.write(1, 2, 11), Err(ErrorCode::Fenced));
+        shard.fail_over(before + kept_first);
+        assert_eq!(delayed(&mut shard), 1);
+        let (position, next, earlier) = load(&mut shard);
+        if kept_first < 2 {
+            assert_eq!((next, earlier), (11, vec![]));
+            continue;
+        }
+        assert_eq!((next, earlier), (0, vec![(1, LogNumber(9))]));
+        let before = shard.log.len();
+        shard.queue(QueueRequest::Switch { position, to: Some(1) }).unwrap();
+        shard.fail_over(before + kept_second);
+        assert_eq!(delayed(&mut shard), 1);
+        let (_, next, earlier) = load(&mut shard);
+        assert_eq!((next, earlier.len()), if kept_second == 0 { (0, 1) } else { (11, 0) });
+    }
+}
+
+#[test]
+fn an_earlier_queue_goes_with_its_group_after_the_delay_and_when_the_memory_is_full() {
+    for (delay_ms, is_memory_full) in [(None, false), (Some(0), false), (Some(10), true)] {
+        let mut shard = TestShard::with_earlier_queue();
+        shard.state.is_memory_full.unfinished = is_memory_full;
+        match delay_ms {
+            None => _ = shard.ask(GroupRequest::Delete { keeps_settings: false }).unwrap(),
+            Some(ms) => shard.state.forget_deleted(time(0), ms, |_, _, state, _| state.next > 0),
+        }
+        shard.log.append(&mut shard.state.unsaved);
+        shard.fail_over(usize::MAX);
+        shard.state.sweep();
+        assert_eq!((shard.state.earlier.len(), shard.state.bytes()), (0, Default::default()));
+    }
+}
+
+#[test]
+fn a_reset_keeps_only_the_queues_of_other_logs() {
+    for (log, delayed) in [(9, 0), (10, 1)] {
+        let mut shard = TestShard::new();
+        shard.queue(QueueRequest::Load { writer: 1, log: LogNumber(9) }).unwrap();
+        shard.write(1, 1, 10).unwrap();
+        for _ in 0..2 {
+            let starts =
+                vec![(0, QueueState { log: LogNumber(log), next: 1, ..Default::default() })];
+            shard.ask(GroupRequest::Reset { log: "jobs".into(), starts }).unwrap();
+        }
+        assert_eq!(shard.report().queues.iter().map(|it| it.delayed).sum::<u64>(), delayed);
+    }
+}
+
+#[test]
+fn a_report_omits_the_offsets_that_a_log_has_lost() {
+    let mut shard = TestShard::with_earlier_queue();
+    let counts = [1, 2, 10, 11].map(|end| {
+        let Ok(ShardReply::Report(it)) = shard.queue(QueueRequest::Report { generation: 1, end })
+        else {
+            panic!()
+        };
+        (it.next, it.dying, it.delayed)
+    });
+    assert_eq!(counts, [(1, 0, 0), (2, 1, 0), (10, 2, 0), (11, 2, 1)]);
 }
 
 #[test]
@@ -170,7 +259,7 @@ fn a_new_leader_waits_for_the_members_before_it_resets_a_group() {
     let mut shard = TestShard::new();
     let reset = |shard: &mut TestShard| {
         shard
-            .ask(GroupOrder::Reset { log: "jobs".into(), starts: Vec::new() })
+            .ask(GroupRequest::Reset { log: "jobs".into(), starts: Vec::new() })
             .map_err(|it| it.code)
     };
     (0..MEMBERS_MAX).for_each(|member| drop(shard.heartbeat(member, 0, true)));
@@ -188,12 +277,12 @@ fn a_new_leader_waits_for_the_members_before_it_resets_a_group() {
 #[test]
 fn the_queues_of_a_deleted_log_go_after_the_delay_and_its_name_at_the_limit() {
     let mut shard = TestShard::new();
-    shard.queue(QueueOrder::Load { writer: 1 }).unwrap();
+    shard.queue(QueueRequest::Load { writer: 1, log: LogNumber(9) }).unwrap();
     shard.write(1, 1, 10).unwrap();
     for (now_ms, is_deleted, queues) in
         [(0, true, 1), (9, false, 1), (10, true, 1), (19, true, 1), (20, true, 0)]
     {
-        shard.state.forget_deleted(time(now_ms), 10, |_, _, _| is_deleted);
+        shard.state.forget_deleted(time(now_ms), 10, |_, _, _, _| is_deleted);
         assert_eq!(shard.report().queues.len(), queues, "{now_ms}");
     }
     shard.state.sweep();
@@ -202,13 +291,13 @@ fn the_queues_of_a_deleted_log_go_after_the_delay_and_its_name_at_the_limit() {
         (vec!["jobs".to_owned()], Default::default())
     );
     for number in 0..ShareHeartbeat::LOGS_MAX {
-        let order = ShardOrder::Group(
+        let request = ShardRequest::Group(
             "g".into(),
-            GroupOrder::Subscribe { log: number.to_string(), starts: Vec::new() },
+            GroupRequest::Subscribe { log: number.to_string(), starts: Vec::new() },
         );
         shard
             .state
-            .handle(time(20), order, &|log| (log != "jobs").then_some(([0; 16], 1)))
+            .handle(time(20), request, &|log| (log != "jobs").then_some(([0; 16], 1)))
             .unwrap();
     }
     assert!(!shard.report().logs.contains(&"jobs".to_owned()));
@@ -222,16 +311,21 @@ fn the_records_of_version_1_are_read_and_written() {
         vec![("errors.deadletterqueue.topic.name".to_owned(), Some("jobs.dead".to_owned()))];
     let (changes, author) =
         (SettingChanges { values, replaces_all: false }, Caller::node().to_stored());
-    shard.ask(GroupOrder::Configure { changes, author, is_trial: false }).unwrap();
-    shard.queue(QueueOrder::Load { writer: 1 }).unwrap();
+    shard.ask(GroupRequest::Configure { changes, author, validate_only: false }).unwrap();
+    shard.queue(QueueRequest::Load { writer: 1, log: LogNumber(9) }).unwrap();
     shard.write(1, 1, 10).unwrap();
-    let report = shard.report();
-    shard.fail_over(usize::MAX);
     let hex = |bytes: &[u8]| String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
-    let lines = shard
-        .log
-        .iter()
-        .map(|it| format!("{}:{}\n", hex(&it.key), hex(it.value.as_deref().unwrap())));
-    assert_eq!(String::from_iter(lines), include_str!("../../fixtures/v1.records"));
-    assert_eq!(shard.report(), report);
+    for (mut shard, fixture) in [
+        (shard, include_str!("../../fixtures/v1.records")),
+        (TestShard::with_earlier_queue(), include_str!("../../fixtures/v1-earlier.records")),
+    ] {
+        let report = shard.report();
+        shard.fail_over(usize::MAX);
+        let lines = shard
+            .log
+            .iter()
+            .map(|it| format!("{}:{}\n", hex(&it.key), hex(it.value.as_deref().unwrap())));
+        assert_eq!(String::from_iter(lines), fixture);
+        assert_eq!(shard.report(), report);
+    }
 }

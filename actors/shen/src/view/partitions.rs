@@ -3,6 +3,7 @@
 //! The directory has the nodes of a partition. Its circle knows the leader and the replicas in sync.
 
 use super::{ClusterView, no_log};
+use crate::LogMetadata;
 use pyralog_directory::{Directory, NodeEntry};
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, NodeNumber, PartitionId, StoreId};
 use pyralog_partition::{
@@ -10,10 +11,13 @@ use pyralog_partition::{
 };
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// How often a node that waits for a leader looks again. No notice is sent when the leader of a
 /// partition of other nodes changes.
 pub(crate) const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// A node that was paused has its links and circles again within this time.
+const RECOVERY_AFTER_PAUSE: Duration = Duration::from_secs(2);
 
 /// The copies of a partition, as this node knows them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -81,6 +85,23 @@ impl ClusterView {
         let epoch = self.registry.get(partition).map(|served| served.watermarks().epoch);
         let leader = nodes.first().copied();
         Some(PartitionCopies { leader, epoch, in_sync: nodes.clone(), nodes })
+    }
+
+    /// A node that was paused knows no leader until it hears the other nodes again. Shortly after a pause, this waits
+    /// until these logs have their leaders.
+    pub async fn wait_for_leaders_after_pause(&self, logs: impl Fn() -> Vec<Arc<LogMetadata>>) {
+        let lacks_leader = || {
+            let down = self.pyramids_down();
+            let copies = logs().into_iter().flat_map(|log| Vec::from_iter(log.partition_ids()));
+            let mut copies = copies.filter_map(|id| self.partition_copies(id));
+            copies.any(|it| it.leader.is_none_or(|leader| down.contains(&leader)))
+        };
+        let was_paused =
+            || self.circles.as_ref().is_some_and(|it| it.was_paused_within(RECOVERY_AFTER_PAUSE));
+        let deadline = Instant::now() + RECOVERY_AFTER_PAUSE;
+        while was_paused() && Instant::now() < deadline && lacks_leader() {
+            sleep(LEADER_CHECK_INTERVAL).await;
+        }
     }
 
     /// The node that serves a partition, if it is not this one.

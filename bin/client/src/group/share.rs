@@ -1,7 +1,7 @@
 //! `pyralog group create`, `alter` and `retry`, and the description of a share group.
 
 use crate::client::{Resource, block_on};
-use crate::flags::{ApiFlags, parse_duration_ms};
+use crate::flags::{ApiFlags, parse_duration_ms, parse_key_value};
 use clap::Args;
 use pyralog_api::{
     AlterShareGroupRequest, CreateShareGroupRequest, EmptyRequest, GroupDetails, RetryResponse,
@@ -63,7 +63,7 @@ struct SettingFlags {
     #[arg(long)]
     scheduled: bool,
     /// Any setting, such as share.partition.max.record.locks=500
-    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value)]
     set: Vec<(String, String)>,
 }
 
@@ -118,7 +118,11 @@ pub fn retry(name: &str, api: &ApiFlags) -> Result<(), Failure> {
 /// The settings, the partitions and their problems.
 pub fn describe(group: &ShareGroupDetails) -> Vec<String> {
     let mut parts = Vec::new();
-    if !group.settings.is_empty() {
+    if group.are_settings_hidden {
+        parts.push(
+            "you need the right describe-configs on this group to see its settings".to_owned(),
+        );
+    } else if !group.settings.is_empty() {
         parts.push(table(
             &["setting", "value"],
             &[],
@@ -185,9 +189,4 @@ fn parse_backoff(text: &str) -> Result<(u64, u64), String> {
         "0" | "0s" | "none" => Ok((0, 0)),
         _ => Ok((parse_duration_ms(first)?, parse_duration_ms(longest)?)),
     }
-}
-
-fn parse_setting(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
-    Ok((key.to_owned(), value.to_owned()))
 }

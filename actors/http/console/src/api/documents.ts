@@ -144,6 +144,7 @@ export interface Group extends GroupSummary {
 export interface ShareGroup {
   name: string;
   settings: Record<string, string>;
+  settings_hidden: boolean;
   partitions: {
     log: string;
     partition: number;

@@ -8,7 +8,7 @@ import { Card } from "../parts/layout";
 import { Table } from "../parts/table";
 import { sum, visible } from "../text/format";
 
-export function Queues({ partitions, settings }: ShareGroup): VNode {
+export function Queues({ partitions, settings, settings_hidden }: ShareGroup): VNode {
   const problems = partitions.filter(({ problem }) => problem);
   return (
     <>
@@ -50,7 +50,11 @@ export function Queues({ partitions, settings }: ShareGroup): VNode {
       <Card title="Settings">
         <Table
           rows={Object.entries(settings)}
-          empty="All settings have their defaults."
+          empty={
+            settings_hidden
+              ? "You need the right `describe-configs` on this group to see its settings."
+              : "All settings have their defaults."
+          }
           columns={[
             { title: "Setting", kind: "wide", cell: ([key]) => visible(key) },
             { title: "Value", cell: ([, value]) => visible(value) },

@@ -47,7 +47,7 @@ pub(in crate::handlers) async fn alter(
     group: &str,
     values: impl ExactSizeIterator<Item = Result<(String, Option<String>), KafkaError>>,
     replaces_all: bool,
-    is_trial: bool,
+    validate_only: bool,
 ) -> Result<(), KafkaError> {
     let session = session_for(context, request, group)?;
     if values.len() > CHANGES_MAX {
@@ -57,7 +57,7 @@ pub(in crate::handlers) async fn alter(
         ));
     }
     let changes = SettingChanges { values: values.collect::<Result<_, _>>()?, replaces_all };
-    session.configure(group, changes, is_trial).await.map_err(config_error)
+    session.configure(group, changes, validate_only).await.map_err(config_error)
 }
 
 fn config_error(error: ApiError) -> KafkaError {

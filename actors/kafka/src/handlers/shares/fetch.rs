@@ -6,7 +6,7 @@ use super::request::{
 use super::session::{FINAL_EPOCH, ShareFetchSession};
 use super::{ShareConnection, write_error};
 use crate::context::KafkaContext;
-use crate::handlers::fetch::QuotaTurn;
+use crate::handlers::fetch::{QuotaTurn, RECHECK_INTERVAL};
 use crate::handlers::partition_id;
 use crate::kafka_errors::*;
 use crate::request::{CloseReason, KafkaRequest};
@@ -20,15 +20,16 @@ use pyralog_shares::{TakeLimits, TakenRecords};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// A change of a leader ends no wait, so the client hears of it after this time.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 /// The wait of a fetch with an error. Clients repeat such a fetch at once.
 const ERROR_WAIT: Duration = Duration::from_millis(100);
 /// A slower read goes on while the fetch asks other partitions.
-const READ_PATIENCE: Duration = Duration::from_millis(50);
-const QUOTA_WAIT_MAX: Duration = Duration::from_millis(600);
+const READ_TIMEOUT: Duration = Duration::from_millis(50);
+/// How often a fetch looks again while the records have fewer bytes than it asks for. It holds no lock meanwhile.
+const SMALL_TAKE_INTERVAL: Duration = Duration::from_millis(50);
 /// The acknowledged partitions of one request that are in progress together.
 const COMMITS_MAX: usize = 1_024;
 
@@ -49,8 +50,7 @@ pub(crate) async fn handle(
     connection: &ShareConnection,
 ) -> Result<KafkaResponse, CloseReason> {
     let body = ShareRequest::read(request)?;
-    let (mut acknowledged, mut fetched, mut lock) =
-        (ByPartition::new(), Fetched::default(), Duration::ZERO);
+    let (mut acknowledged, mut fetched) = (ByPartition::new(), Fetched::default());
     let session = ShareFetchSession::of_request(slot, context, request, &body);
     let result = session.as_ref().map(drop).map_err(KafkaError::clone);
     if let Ok(session) = session {
@@ -69,10 +69,9 @@ pub(crate) async fn handle(
         };
         (acknowledged, fetched) =
             tokio::join!(biased; acknowledge(context, request, session, &body), fetching);
-        session.lock =
-            fetched.partitions.values().flatten().next().map_or(session.lock, |it| it.lock);
-        lock = session.lock;
-        connection.set_lock_time(lock);
+        if let Some(taken) = fetched.partitions.values().flatten().next() {
+            connection.set_lock_time(taken.lock);
+        }
         if body.session_epoch == FINAL_EPOCH {
             *slot = None;
         }
@@ -81,7 +80,7 @@ pub(crate) async fn handle(
     out.throttle_time(fetched.throttle);
     write_error(&result, &mut out);
     if body.fetch.is_some() || request.version >= RENEWAL_SINCE {
-        out.i32(lock.as_millis() as i32);
+        out.i32(connection.lock_time().as_millis() as i32);
     }
     let mut partitions =
         Vec::from_iter(acknowledged.keys().chain(fetched.partitions.keys()).copied());
@@ -166,9 +165,9 @@ async fn fetch(
     let mut deadline = Instant::now() + limits.wait.min(WAIT_MAX);
     let quota_wait = turn.wait_time(caller);
     if !quota_wait.is_zero() {
-        sleep(quota_wait.min(QUOTA_WAIT_MAX)).await;
+        sleep(quota_wait.min(RECHECK_INTERVAL)).await;
     }
-    if quota_wait > QUOTA_WAIT_MAX {
+    if quota_wait > RECHECK_INTERVAL {
         return Fetched { throttle: turn.wait_time(caller), ..fetched };
     }
     let mut names = BTreeMap::new();
@@ -183,12 +182,23 @@ async fn fetch(
     loop {
         let memory =
             context.acquire_fetch_memory(limits.bytes_max.min(QuotaTurn::bytes_max(caller))).await;
-        let limits = TakeLimits {
+        let take_limits = TakeLimits {
             records_max: limits.records_max,
             bytes_max: memory.num_permits(),
-            patience: READ_PATIENCE,
+            read_timeout: READ_TIMEOUT,
         };
-        for (id, taken) in session.worker.take(caller, &candidates, limits).await {
+        let results = session.worker.take(caller, &candidates, take_limits).await;
+        let may_wait = Instant::now() < deadline
+            && fetched.partitions.is_empty()
+            && results.iter().all(|(_, taken)| taken.is_ok());
+        if may_wait && session.worker.undo_small_take(&results, take_limits, limits.bytes_min).await
+        {
+            drop((memory, results));
+            sleep_until(deadline.min(Instant::now() + SMALL_TAKE_INTERVAL)).await;
+            candidates.clone_from(&ids);
+            continue;
+        }
+        for (id, taken) in results {
             fetched.partitions.insert(names[&id], taken.map_err(fetch_error));
         }
         let bytes =

@@ -7,6 +7,7 @@ use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{WireArray, WireWriter};
 use pyralog_shares::{ShareHeartbeat, ShareHeartbeatResult};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub(crate) async fn handle(
@@ -20,9 +21,7 @@ pub(crate) async fn handle(
         member: member.to_owned(),
         epoch: reader.i32()?,
         rack: reader.nullable_string()?.map(str::to_owned),
-        // One name above the limit is enough for the refusal.
-        logs: WireArray::<&str>::read_nullable(&mut reader, request.version)?
-            .map(|names| names.take(ShareHeartbeat::LOGS_MAX + 1).map(str::to_owned).collect()),
+        logs: WireArray::read_nullable(&mut reader, request.version)?.map(distinct_logs),
         client_id: request.client_id().to_owned(),
         client_host: addresses.client.ip().to_canonical().to_string(),
     };
@@ -65,4 +64,15 @@ pub(crate) async fn handle(
     }
     out.end_struct();
     Ok(KafkaResponse::written(request, &mut out))
+}
+
+/// One name above the limit is enough for the refusal.
+fn distinct_logs<'a>(names: WireArray<'a, &'a str>) -> BTreeSet<String> {
+    let mut logs = BTreeSet::new();
+    for name in names {
+        if logs.len() <= ShareHeartbeat::LOGS_MAX {
+            logs.insert(name);
+        }
+    }
+    logs.into_iter().map(str::to_owned).collect()
 }

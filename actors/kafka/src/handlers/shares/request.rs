@@ -28,6 +28,7 @@ pub(crate) struct ShareRequest<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct FetchLimits {
     pub(super) wait: Duration,
+    pub(super) bytes_min: usize,
     pub(super) bytes_max: usize,
     pub(super) records_max: usize,
 }
@@ -58,10 +59,11 @@ impl<'a> ShareRequest<'a> {
         let mut fetch = None;
         if request.api.key == ApiKey::ShareFetch {
             let mut number = || reader.i32().map(|it| it.max(0) as usize);
-            let (wait_ms, _bytes_min, bytes_max, records_max, _batch_size) =
+            let (wait_ms, bytes_min, bytes_max, records_max, _batch_size) =
                 (number()?, number()?, number()?, number()?, number()?);
             fetch = Some(FetchLimits {
                 wait: Duration::from_millis(wait_ms as u64),
+                bytes_min,
                 bytes_max,
                 records_max,
             });

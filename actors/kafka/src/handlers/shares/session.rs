@@ -10,7 +10,6 @@ use crate::kafka_errors::{
 use crate::request::KafkaRequest;
 use pyralog_shares::ShareWorker;
 use std::collections::BTreeSet;
-use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 
 const FIRST_EPOCH: i32 = 0;
@@ -25,8 +24,6 @@ pub(crate) struct ShareFetchSession {
     next_epoch: i32,
     pub(super) worker: ShareWorker,
     pub(super) partitions: BTreeSet<SessionPartition>,
-    /// How long the last locks were valid.
-    pub(super) lock: Duration,
     memory: Option<OwnedSemaphorePermit>,
 }
 
@@ -63,7 +60,6 @@ impl ShareFetchSession {
                     next_epoch: FIRST_EPOCH,
                     worker: shares.worker(body.group).map_err(coordinator_error)?,
                     partitions: BTreeSet::new(),
-                    lock: Duration::ZERO,
                     memory: None,
                 });
             }

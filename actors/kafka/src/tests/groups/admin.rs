@@ -60,7 +60,7 @@ async fn every_version_lists_groups_and_newer_ones_filter_them() {
 async fn every_version_describes_groups_also_missing_ones() {
     let (_harness, mut client, joined) = with_groups().await;
     let names = ["readers", "nobody", "offsets", "", "readers"].map(group_id).to_vec();
-    for version in 0..=5 {
+    for version in 0..=6 {
         let request = DescribeGroupsRequest::default().with_groups(names.clone());
         let groups = client.call(version, &request).await.groups;
         let rows: Vec<_> = groups

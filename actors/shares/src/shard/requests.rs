@@ -1,9 +1,9 @@
 //! The requests to a shard, and its replies. Each request can be repeated.
 
 use super::members::{ShareHeartbeat, ShareHeartbeatResult};
-use super::records::{StoredShareGroup, WritePosition};
+use super::records::{QueueGeneration, StoredShareGroup, WritePosition};
 use crate::admin::SettingChanges;
-use crate::memory::ByUse;
+use crate::memory::PerBudget;
 use crate::queue::stored::{Parked, ParkedChanges, QueueCounts, QueueState};
 use pyralog_access::StoredCaller;
 use pyralog_api::ShareMember;
@@ -12,28 +12,28 @@ use pyralog_model::{ApiError, LeaderEpoch, LogNumber};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct ShardRequest {
+pub(crate) struct ShardCall {
     pub(crate) shard: u32,
-    pub(crate) order: ShardOrder,
+    pub(crate) request: ShardRequest,
 }
 
-impl NodeRequest for ShardRequest {
+impl NodeRequest for ShardCall {
     const SERVICE: CallServiceId = CallServiceId::ShareShards;
     type Response = Result<ShardReply, ApiError>;
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum ShardOrder {
+pub(crate) enum ShardRequest {
     /// The reply is `Groups`, also with those that only have settings.
     List {
         with_queues: bool,
     },
-    Group(String, GroupOrder),
+    Group(String, GroupRequest),
 }
 
-/// The reply is `Done`, unless an order names another one.
+/// The reply is `Done`, unless a request names another one.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum GroupOrder {
+pub(crate) enum GroupRequest {
     /// The reply is `Groups`, with one group that need not exist.
     Describe {
         with_queues: bool,
@@ -43,7 +43,7 @@ pub(crate) enum GroupOrder {
     Configure {
         changes: SettingChanges,
         author: StoredCaller,
-        is_trial: bool,
+        validate_only: bool,
     },
     Delete {
         keeps_settings: bool,
@@ -65,20 +65,24 @@ pub(crate) enum GroupOrder {
     Queue {
         log: String,
         partition: u32,
-        order: QueueOrder,
+        request: QueueRequest,
     },
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum QueueOrder {
+pub(crate) enum QueueRequest {
     /// Fences all other writers. The reply is `Loaded`.
-    Load { writer: u64 },
+    Load { writer: u64, log: LogNumber },
     /// The reply is `Parked`, with the next keys from this offset on.
     ListParked { position: WritePosition, from: u64 },
     /// The reply is `Current`.
     Check(WritePosition),
     /// The position is the one after the last write. The reply is `Written`.
     Write { position: WritePosition, changes: ParkedChanges, state: Option<QueueState> },
+    /// The queue belongs to a deleted log. Keeps it, and continues with this earlier queue or at offset 0. A load must follow.
+    Switch { position: WritePosition, to: Option<QueueGeneration> },
+    /// The reply is `Report`, without the offsets from `end` on.
+    Report { generation: QueueGeneration, end: u64 },
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -94,14 +98,17 @@ pub(crate) enum ShardReply {
         group: StoredShareGroup,
         position: WritePosition,
         state: QueueState,
+        /// The earlier queues of the partition, with their logs.
+        earlier: Vec<(QueueGeneration, LogNumber)>,
     },
+    Report(QueueReport),
     Parked(Vec<(u64, Parked)>),
     Current {
         group: StoredShareGroup,
-        is_memory_full: ByUse<bool>,
+        is_memory_full: PerBudget<bool>,
     },
     Written {
-        is_memory_full: ByUse<bool>,
+        is_memory_full: PerBudget<bool>,
     },
 }
 
@@ -111,6 +118,7 @@ pub(crate) struct GroupReport {
     pub(crate) stored: StoredShareGroup,
     pub(crate) members: Vec<ShareMember>,
     pub(crate) logs: Vec<String>,
+    /// A partition can also have the queues of deleted logs with the same name.
     pub(crate) queues: Vec<QueueReport>,
 }
 
@@ -119,6 +127,7 @@ pub(crate) struct GroupReport {
 pub(crate) struct QueueReport {
     pub(crate) log: String,
     pub(crate) partition: u32,
+    pub(crate) generation: QueueGeneration,
     pub(crate) log_number: LogNumber,
     pub(crate) epoch: LeaderEpoch,
     pub(crate) next: u64,
@@ -134,25 +143,30 @@ pub(crate) struct QueueReport {
     pub(crate) counts: QueueCounts,
 }
 
-impl QueueReport {
-    /// The offsets from `end` on mean other records now.
-    pub(crate) fn lower_to(&mut self, end: u64) {
-        if end <= self.start {
-            (self.due, self.delayed, self.dying) = (0, 0, 0);
+impl ShardRequest {
+    /// The log for which the request loads a queue.
+    pub(crate) fn loaded_log(&self) -> Option<LogNumber> {
+        match self {
+            ShardRequest::Group(
+                _,
+                GroupRequest::Queue { request: QueueRequest::Load { log, .. }, .. },
+            ) => Some(*log),
+            _ => None,
         }
-        self.dead = self.dead.min(end);
-        (self.next, self.start, self.first_due) =
-            (end, self.start.min(end), self.first_due.min(end));
     }
-}
 
-impl ShardOrder {
-    /// True if the reply must not precede the order's records. The others also work while the log takes no writes.
+    /// True if the reply must not precede the request's records. The others also work while the log takes no writes.
     pub(crate) fn needs_commit(&self) -> bool {
         match self {
-            ShardOrder::Group(_, GroupOrder::Describe { .. } | GroupOrder::Heartbeat(_)) => false,
-            ShardOrder::Group(..) => true,
-            ShardOrder::List { .. } => false,
+            ShardRequest::Group(_, GroupRequest::Describe { .. } | GroupRequest::Heartbeat(_)) => {
+                false
+            }
+            ShardRequest::Group(
+                _,
+                GroupRequest::Queue { request: QueueRequest::Report { .. }, .. },
+            ) => false,
+            ShardRequest::Group(..) => true,
+            ShardRequest::List { .. } => false,
         }
     }
 }
