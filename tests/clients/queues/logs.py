@@ -3,7 +3,6 @@
 import os
 import shutil
 import signal
-import subprocess
 import time
 from datetime import UTC, datetime
 
@@ -219,12 +218,11 @@ def a_queue_outlasts_a_slow_restore(site: Site) -> None:
     log.delete()
     for path in paths:
         path.unlink()
-    with subprocess.Popen(cluster.command("log", "restore", "jobs", "--no-verify")) as restore:
-        # A shard looks every 10 s for queues whose logs have been deleted for 16 s.
-        time.sleep(42)
-        equal(restore.poll(), None)
-        for path, content in objects.items():
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_bytes(content)
-        equal(restore.wait(60), 0)
-    equal(values(group.take(wait_ms=20_000)), ["b"])
+    failed = cluster.run_once("log", "restore", "jobs", "--no-verify")
+    assert "the cluster keeps trying" in failed.stderr, failed
+    # A shard looks every 10 s for queues whose logs have been deleted for 16 s.
+    time.sleep(42)
+    for path, content in objects.items():
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(content)
+    equal(values(group.work(1)), ["b"])
