@@ -249,11 +249,17 @@ impl Shares {
             ));
         }
         self.create(group, None).await?;
-        if !self.report(group, false).await?.stored.has_members {
+        let report = self.report(group, true).await?;
+        if !report.stored.has_members {
             self.subscribe(group, log.name.as_str()).await?;
         }
-        self.ask_group(group, GroupRequest::Reset { log: log.name.to_string(), starts: states })
-            .await?;
+        let sources = report.queues.iter().filter(|it| {
+            it.log == log.name.as_str()
+                && self.continues(PartitionId::new(log.number.0, it.partition), it.log_number)
+        });
+        let (log, restored_from) =
+            (log.name.to_string(), sources.map(|it| it.log_number).collect());
+        self.ask_group(group, GroupRequest::Reset { log, restored_from, starts: states }).await?;
         self.refresh(group).await;
         Ok(())
     }

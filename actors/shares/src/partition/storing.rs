@@ -16,6 +16,7 @@ use tokio::time::Instant;
 /// A queue also hears of each change of its group. This covers a lost notice.
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 const FULL_SHARD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(2);
 
 type WaitingReplies = Vec<(Reply<u64>, u64)>;
 
@@ -56,6 +57,11 @@ impl RunningQueue {
             return Err(unexpected_reply());
         };
         records.confirm_leadership(id).await?;
+        // The stored state may belong to a successor of this log that this node does not know yet.
+        if state.log >= shares.shen.view().directory().next_log_number() {
+            shares.shen.view().wait_for_current_directory(DIRECTORY_TIMEOUT).await?;
+            shares.shen.view().log_by_number(id.log)?;
+        }
         let own_log = Some(state.log).filter(|log| shares.continues(id, *log));
         let newer = earlier
             .into_iter()

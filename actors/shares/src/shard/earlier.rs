@@ -4,6 +4,7 @@ use super::queues::record_of;
 use super::records::{QueueGeneration, StateKey, StoredQueue, WritePosition};
 use super::state::{QUEUES_MAX, ShardState};
 use crate::queue::stored::QueueState;
+use pyralog_model::LogNumber;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -55,12 +56,19 @@ impl ShardState {
         queues.insert(partition, queue);
     }
 
-    /// Deletes the earlier queues of a group in a log.
-    pub(super) fn delete_earlier_queues(&mut self, name: &str, log: &str) {
-        let queues = self.earlier_queues(name, log, 0..=u32::MAX);
-        let keys = queues.map(|(partition, generation, _)| {
-            (name.to_owned(), log.to_owned(), partition, generation)
-        });
+    /// Deletes the earlier queues of a group in some partitions. `is_deleted` gets the log of each queue.
+    pub(super) fn delete_earlier_queues(
+        &mut self,
+        name: &str,
+        log: &str,
+        partitions: RangeInclusive<u32>,
+        is_deleted: impl Fn(LogNumber) -> bool,
+    ) {
+        let queues = self.earlier_queues(name, log, partitions);
+        let keys =
+            queues.filter(|(.., state)| is_deleted(state.log)).map(|(partition, generation, _)| {
+                (name.to_owned(), log.to_owned(), partition, generation)
+            });
         for key in Vec::from_iter(keys) {
             self.delete_earlier_queue(key);
         }

@@ -119,7 +119,7 @@ impl ShardState {
         }
     }
 
-    /// Deletes the queues whose partitions have been deleted for this long. While the memory is full, those with parked
+    /// Deletes the queues whose partitions have been deleted for this long. While the memory is full, those with delayed
     /// records go at once. `is_deleted` gets log, partition, state, and the log of the partition's current queue.
     pub(crate) fn forget_deleted(
         &mut self,
@@ -128,8 +128,10 @@ impl ShardState {
         is_deleted: impl Fn(&str, u32, &QueueState, LogNumber) -> bool,
     ) {
         let known = std::mem::take(&mut self.deleted_since_ms);
-        let with_keys = self.parked.by_generation.keys().copied();
-        let evicted = BTreeSet::from_iter(with_keys.filter(|_| self.is_memory_full.unfinished));
+        let evicted = self.parked.by_generation.iter().filter(|(_, keys)| {
+            self.is_memory_full.unfinished && keys.values().any(|it| *it != Parked::DEAD)
+        });
+        let evicted = BTreeSet::from_iter(evicted.map(|(generation, _)| *generation));
         let mut is_due = |log: &str, partition, generation, state: &QueueState, current| {
             if !is_deleted(log, partition, state, current) {
                 return false;

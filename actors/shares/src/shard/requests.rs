@@ -10,6 +10,7 @@ use pyralog_api::ShareMember;
 use pyralog_cluster::{CallServiceId, NodeRequest};
 use pyralog_model::{ApiError, LeaderEpoch, LogNumber};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct ShardCall {
@@ -53,8 +54,10 @@ pub(crate) enum GroupRequest {
         log: String,
         starts: Vec<(u32, QueueState)>,
     },
+    /// Keeps the queues of deleted logs with this name, unless a restore of theirs has made the log.
     Reset {
         log: String,
+        restored_from: BTreeSet<LogNumber>,
         starts: Vec<(u32, QueueState)>,
     },
     Unsubscribe {

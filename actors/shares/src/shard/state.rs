@@ -14,8 +14,8 @@ use crate::queue::QueueTime;
 use crate::queue::stored::QueueState;
 use crate::settings::{DEAD_LOG_KEY, ShareSettings, invalid};
 use pyralog_access::StoredCaller;
-use pyralog_model::{ApiError, ErrorCode};
-use std::collections::BTreeMap;
+use pyralog_model::{ApiError, ErrorCode, LogNumber};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The limits of one shard.
 const GROUPS_MAX: usize = 10_000;
@@ -105,11 +105,11 @@ impl ShardState {
             GroupRequest::Delete { keeps_settings } => self.delete(&name, keeps_settings)?,
             GroupRequest::Subscribe { log, .. } if self.group(&name)?.logs.contains_key(&log) => {}
             GroupRequest::Subscribe { log, starts } => {
-                self.set_starts(&name, log, starts, find_log)?
+                self.set_starts(&name, log, starts, &BTreeSet::new(), find_log)?
             }
-            GroupRequest::Reset { log, starts } => {
+            GroupRequest::Reset { log, restored_from, starts } => {
                 self.check_is_empty(&name)?;
-                self.set_starts(&name, log, starts, find_log)?;
+                self.set_starts(&name, log, starts, &restored_from, find_log)?;
             }
             GroupRequest::Unsubscribe { log } => {
                 self.check_is_empty(&name)?;
@@ -225,7 +225,7 @@ impl ShardState {
     }
 
     pub(super) fn delete_log(&mut self, name: &str, log: String, queues: LogQueues) {
-        self.delete_earlier_queues(name, &log);
+        self.delete_earlier_queues(name, &log, 0..=u32::MAX, |_| true);
         self.unsaved.push(StateKey::Log(name.to_owned(), log.clone()).deleted());
         for (partition, queue) in queues {
             self.unsaved.push(StateKey::Queue(name.to_owned(), log.clone(), partition).deleted());
@@ -238,6 +238,7 @@ impl ShardState {
         name: &str,
         log: String,
         starts: Vec<(u32, QueueState)>,
+        restored_from: &BTreeSet<LogNumber>,
         find_log: FindLog<'_>,
     ) -> Result<(), ApiError> {
         let queues: usize =
@@ -262,6 +263,9 @@ impl ShardState {
             if old.is_some_and(|it| it.state.log != state.log && it.state.next > 0) {
                 self.switch_queue(name, &log, partition, None);
             }
+            self.delete_earlier_queues(name, &log, partition..=partition, |it| {
+                restored_from.contains(&it)
+            });
             self.replace_queue(name, &log, partition, state);
         }
         if is_new {

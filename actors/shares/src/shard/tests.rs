@@ -17,6 +17,14 @@ pub(crate) fn time(ms: i64) -> QueueTime {
     QueueTime { monotonic_ms: ms, wall: WallMillis(1_800_000_000_000 + ms).into() }
 }
 
+fn reset(sources: &[LogNumber], starts: Vec<(u32, QueueState)>) -> GroupRequest {
+    GroupRequest::Reset {
+        log: "jobs".into(),
+        restored_from: sources.iter().copied().collect(),
+        starts,
+    }
+}
+
 /// A shard with the group `g`, which reads the log `jobs`.
 #[derive(Default)]
 pub(crate) struct TestShard {
@@ -133,9 +141,7 @@ fn only_the_last_loader_can_write_and_it_can_leave_no_write_out() {
     shard.fail_over(before);
     assert_eq!(shard.write(2, 3, 13), Err(ErrorCode::Fenced));
     assert_eq!(shard.report().queues[0].delayed, 1);
-    shard
-        .ask(GroupRequest::Reset { log: "jobs".into(), starts: vec![(0, QueueState::default())] })
-        .unwrap();
+    shard.ask(reset(&[], vec![(0, QueueState::default())])).unwrap();
     assert_eq!(shard.write(2, 2, 12), Err(ErrorCode::Fenced));
     assert_eq!(shard.report().queues[0].delayed, 0);
 }
@@ -210,14 +216,14 @@ fn an_earlier_queue_goes_with_its_group_after_the_delay_and_when_the_memory_is_f
 
 #[test]
 fn a_reset_keeps_only_the_queues_of_other_logs() {
-    for (log, delayed) in [(9, 0), (10, 1)] {
+    for (log, sources, delayed) in [(9, &[][..], 0), (10, &[], 1), (10, &[LogNumber(9)], 0)] {
         let mut shard = TestShard::new();
         shard.queue(QueueRequest::Load { writer: 1, log: LogNumber(9) }).unwrap();
         shard.write(1, 1, 10).unwrap();
         for _ in 0..2 {
             let starts =
                 vec![(0, QueueState { log: LogNumber(log), next: 1, ..Default::default() })];
-            shard.ask(GroupRequest::Reset { log: "jobs".into(), starts }).unwrap();
+            shard.ask(reset(sources, starts)).unwrap();
         }
         assert_eq!(shard.report().queues.iter().map(|it| it.delayed).sum::<u64>(), delayed);
     }
@@ -257,21 +263,17 @@ fn each_partition_has_a_member_and_each_member_a_partition() {
 #[test]
 fn a_new_leader_waits_for_the_members_before_it_resets_a_group() {
     let mut shard = TestShard::new();
-    let reset = |shard: &mut TestShard| {
-        shard
-            .ask(GroupRequest::Reset { log: "jobs".into(), starts: Vec::new() })
-            .map_err(|it| it.code)
-    };
+    let try_reset = |shard: &mut TestShard| shard.ask(reset(&[], Vec::new())).map_err(|it| it.code);
     (0..MEMBERS_MAX).for_each(|member| drop(shard.heartbeat(member, 0, true)));
     assert_eq!(shard.heartbeat(MEMBERS_MAX, 0, true), ShareHeartbeatResult::Full);
     shard.fail_over(usize::MAX);
-    assert_eq!(reset(&mut shard), Err(ErrorCode::GroupNotEmpty));
+    assert_eq!(try_reset(&mut shard), Err(ErrorCode::GroupNotEmpty));
     assert_eq!(shard.heartbeat(1, 5, false), ShareHeartbeatResult::UnknownMember);
     assert!(matches!(shard.heartbeat(1, 5, true), ShareHeartbeatResult::Member { epoch: 6, .. }));
     shard.state.tick(time(45_000));
-    assert_eq!(reset(&mut shard), Err(ErrorCode::GroupNotEmpty));
+    assert_eq!(try_reset(&mut shard), Err(ErrorCode::GroupNotEmpty));
     shard.state.tick(time(45_001));
-    assert_eq!(reset(&mut shard), Ok(ShardReply::Done));
+    assert_eq!(try_reset(&mut shard), Ok(ShardReply::Done));
 }
 
 #[test]
