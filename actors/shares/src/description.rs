@@ -32,7 +32,7 @@ struct DescribedQueue {
 }
 
 impl Shares {
-    /// All groups. `is_local` omits those whose shards other nodes lead.
+    /// Lists the share groups. If `is_local` is true, the list has only the groups in the shards that this node leads.
     pub(crate) async fn list(
         &self,
         is_local: bool,

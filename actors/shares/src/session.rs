@@ -238,7 +238,8 @@ impl ShareSession {
             .collect())
     }
 
-    /// The groups that the caller may see. `is_local` omits those whose shards other nodes lead.
+    /// Lists the share groups that the caller may see.
+    /// If `is_local` is true, the list has only the groups in the shards that this node leads.
     ///
     /// # Errors
     /// A shard is not available.

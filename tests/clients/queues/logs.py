@@ -155,7 +155,8 @@ def new_records_at_lost_offsets_are_offered(site: Site) -> None:
     cluster.start(host.name)
     produce(cluster, "jobs", "bc")
     for group in groups:
-        equal(values(group.work(1 if group is groups[2] else 2))[-1], "b")
+        expected = ["b"] if group is groups[2] else ["a", "b"]
+        equal(values(group.work(len(expected))), expected)
         equal(group.end("release", group.take(), delay_ms=3_600_000), {"acknowledged": 1})
     cluster.kill(host.name)
     shutil.rmtree(host.data)
