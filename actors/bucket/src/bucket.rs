@@ -194,7 +194,7 @@ impl Bucket {
         self.while_mounted(name, self.put_in_store(name, payload, mode)).await
     }
 
-    async fn put_in_store(
+    pub(crate) async fn put_in_store(
         &self,
         name: &str,
         payload: PutPayload,

@@ -4,6 +4,7 @@
 use crate::bucket::Bucket;
 use crate::cluster_folder::ID_NAME;
 use pyralog_model::ApiError;
+use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
@@ -19,9 +20,22 @@ impl Bucket {
         write: impl Future<Output = Result<T, ApiError>>,
     ) -> Result<T, ApiError> {
         let cluster = name.split_once('/').filter(|(_, rest)| *rest != ID_NAME);
-        let Some((cluster, _)) = cluster.filter(|_| self.local_path(name).is_some()) else {
+        match cluster {
+            Some((cluster, _)) => self.while_mounted_for(cluster, name, write).await,
+            None => write.await,
+        }
+    }
+
+    /// The same for an object that need not be in the folder of the cluster.
+    pub(crate) async fn while_mounted_for<T>(
+        &self,
+        cluster: impl Display,
+        name: &str,
+        write: impl Future<Output = Result<T, ApiError>>,
+    ) -> Result<T, ApiError> {
+        if self.local_path(name).is_none() {
             return write.await;
-        };
+        }
         let id = format!("{cluster}/{ID_NAME}");
         if !self.has_local_file(&id).await? {
             return Err(self.not_of_cluster(&id, "is missing or damaged"));

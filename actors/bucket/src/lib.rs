@@ -17,6 +17,7 @@ mod cluster_folder;
 mod page_folder;
 mod partition_folder;
 mod retries;
+mod schema_ids;
 mod series;
 mod table_folder;
 

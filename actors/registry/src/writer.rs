@@ -12,6 +12,7 @@ use pyralog_model::{
 };
 use pyralog_schemas::{
     ChangeOutcome, RegistryChange, RegistryCode, RegistryError, RegistryRecord, RegistryState,
+    SKIPPED_IDS,
 };
 use pyralog_shen::{FencedAppendError, LedPartition};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -21,6 +22,7 @@ use tokio::sync::{OwnedMutexGuard, mpsc};
 use tokio::time::timeout;
 
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);
 /// More gaps between two epochs come from a restore, which can skip any number of them.
 const LOSSES_MAX: u32 = 100;
 /// This is far less than a skip.
@@ -107,17 +109,17 @@ impl WriterJob {
         if losses == 0 && retired == 0 && !self.was_restored() {
             return Ok(state);
         }
-        self.skip_ids(log, &state, losses.max(1), retired).await?;
+        let skip = self.prepare_skip(&state, losses.max(1), retired).await?;
+        self.append(log, &[skip]).await?;
         self.whole_state(log).await
     }
 
-    async fn skip_ids(
+    async fn prepare_skip(
         &self,
-        log: &LedPartition,
         state: &RegistryState,
         losses: u32,
         retired: i32,
-    ) -> Result<(), RegistryError> {
+    ) -> Result<RegistryRecord, RegistryError> {
         // Two restores from archives have the same id of the cluster.
         let (cluster, clock) = (self.registry.shen.view().cluster_id().0, &self.registry.clock);
         let random = BuildHasherDefault::<DefaultHasher>::new().hash_one((
@@ -125,7 +127,26 @@ impl WriterJob {
             clock.wall().0,
             clock.monotonic().0,
         ));
-        self.append(log, &[state.skip_ids(losses as u16, retired, random)]).await
+        let last = self.claim_ids_after(state.end_of_skip(losses as u16, retired, random)).await?;
+        Ok(RegistryRecord::skipped_ids(last))
+    }
+
+    /// Returns the id before a range that no other cluster in the bucket uses.
+    async fn claim_ids_after(&self, last: i32) -> Result<i32, ApiError> {
+        let view = self.registry.shen.view();
+        let Ok(tier) = view.tier() else { return Ok(last) };
+        let ranges = (last / SKIPPED_IDS + 1..=i32::MAX / SKIPPED_IDS).map(|it| it * SKIPPED_IDS);
+        let claim = async {
+            tier.connection().await?;
+            tier.bucket.claim_schema_ids(view.cluster_id(), ranges).await
+        };
+        let claimed = timeout(CLAIM_TIMEOUT, claim).await;
+        let claimed = claimed.unwrap_or_else(|_| Err(tier.bucket.too_slow(CLAIM_TIMEOUT)));
+        let claimed = claimed.map_err(|error| ApiError {
+            message: format!("new schema ids must be claimed in the bucket: {}", error.message),
+            ..error
+        });
+        Ok(claimed?.unwrap_or(i32::MAX))
     }
 
     /// True after a restore of the whole cluster, from a bucket or from archives.
@@ -183,15 +204,18 @@ impl WriterJob {
             self.check_adoptable(log, self.registry.current().await?).await?;
         }
         admin.set_registry_owner(log.id().log, RegistryOwner::Nobody).await?;
-        let checked = async { self.check_adoptable(log, self.whole_state(log).await?).await };
-        if let Err(error) = checked.await {
+        let prepared = async {
+            let state = self.whole_state(log).await?;
+            self.check_adoptable(log, Arc::clone(&state)).await?;
+            // Compaction may have removed the greatest ids, and a mirror may have missed them.
+            let losses = 1 + log.losses_since_last_record().min(LOSSES_MAX);
+            self.prepare_skip(&state, losses, view.last_retired_schema_id().await?).await
+        };
+        let skip = prepared.await;
+        if skip.is_err() {
             admin.set_registry_owner(log.id().log, RegistryOwner::Clients).await?;
-            return Err(error);
         }
-        let state = self.registry.known();
-        // Compaction may have removed the greatest ids, and a mirror may have missed them.
-        let losses = 1 + log.losses_since_last_record().min(LOSSES_MAX);
-        self.skip_ids(log, &state, losses, view.last_retired_schema_id().await?).await?;
+        self.append(log, &[skip?]).await?;
         view.retire_schema_ids(self.whole_state(log).await?.last_id()).await?;
         Ok(admin.set_registry_owner(log.id().log, RegistryOwner::Pyralog).await?)
     }

@@ -14,7 +14,7 @@ use new_schema::NewSchema;
 use serde::{Deserialize, Serialize};
 
 /// After a loss of records, values may use this many ids that the log lacks.
-const SKIPPED_IDS: i32 = 100_000;
+pub const SKIPPED_IDS: i32 = 100_000;
 /// Chance adds at most one in so many of the free ids to a skip. The ids then last for a thousand skips.
 const RANDOM_SHARE_OF_IDS: u64 = 128;
 /// A rule can name no longer subject.
@@ -149,15 +149,15 @@ impl RegistryState {
         Ok(plan)
     }
 
-    /// The record after this many losses of records, or after the change from another registry. Values may also
+    /// The last id to skip after this many losses of records, or after the change from another registry. Values may also
     /// have the ids up to `retired`.
     ///
-    /// Two restores of one backup know nothing of each other. So the skip also grows by a random amount.
-    pub fn skip_ids(&self, losses: u16, retired: i32, random: u64) -> RegistryRecord {
+    /// Two restores of one backup may have no common bucket. So the skip also grows by a random amount.
+    pub fn end_of_skip(&self, losses: u16, retired: i32, random: u64) -> i32 {
         let last =
             self.last_id().max(retired).saturating_add(SKIPPED_IDS.saturating_mul(losses.into()));
         let spread = (i32::MAX - last) as u64 / RANDOM_SHARE_OF_IDS + 1;
-        RegistryRecord::skipped_ids(last + (random % spread) as i32)
+        last + (random % spread) as i32
     }
 
     /// Counts all free ids up to this one as skipped.

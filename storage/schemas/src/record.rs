@@ -97,7 +97,7 @@ impl RegistryRecord {
     }
 
     /// No id up to this one is given out. Other registries ignore the record.
-    pub(crate) fn skipped_ids(last: i32) -> RegistryRecord {
+    pub fn skipped_ids(last: i32) -> RegistryRecord {
         let key = r#"{"keytype":"NOOP","magic":0}"#.to_owned();
         RegistryRecord { key, value: Some(json!({"lastSkippedId": last}).to_string()) }
     }

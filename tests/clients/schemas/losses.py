@@ -10,6 +10,7 @@ from scenario.site import Site
 from tiering.cluster import Cluster
 from tiering.log import Log
 from tiering.servers.folder import Folder
+from tiering.servers.store import PREFIX
 
 from .owners import store
 from .registry import ask, record, register
@@ -144,3 +145,26 @@ def a_mirror_notices_other_schemas(site: Site) -> None:
     new.mirror("promote", "--log", "_schemas")
     store(old, "later-value", 3, record("d"))
     eventually(lambda: str(new.status()["problems"]), lambda it: "schema 3 of" in it, "a problem")
+
+
+def two_restores_claim_different_ids(site: Site) -> None:
+    old = Cluster(site, bucket := Folder(site.folder))
+    register(old, "s", record("a"))
+    old.run("backup", "now")
+    old.destroy()
+    # Earlier restores have claimed all ranges that chance can choose.
+    claims = bucket.root / PREFIX / "schema-ids"
+    claims.mkdir()
+    for start in range(0, 20_000_000, 100_000):
+        (claims / str(start)).touch()
+    for field, expected in ("b", 20_000_001), ("c", 20_100_001):
+        new = Cluster(site, bucket)
+        new.run("restore", "--from", old.id)
+        equal(register(new, "s", record(field)), expected)
+
+    # An adoption without a claim gives the log back.
+    new.run("schema", "release")
+    claims.rename(claims.with_suffix(".away"))
+    claims.touch()
+    assert "must be claimed in the bucket" in new.run_once("schema", "adopt").stderr
+    equal(store(new, "other", 7, record("d")), [])

@@ -68,3 +68,18 @@ async fn a_write_fails_if_the_file_system_goes_away_during_it() {
         assert!(error.message.contains("still mounted"), "{error}");
     }
 }
+
+#[tokio::test]
+async fn a_range_of_schema_ids_is_claimed_once_and_never_in_the_mount_point() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path().join("bucket");
+    let bucket = mounted_bucket(&folder).await;
+    let claims = (0..5).map(|_| bucket.claim_schema_ids(CLUSTER, 1..=4));
+    let mut claimed = futures::future::try_join_all(claims).await.unwrap();
+    claimed.sort_unstable();
+    assert_eq!(claimed, [None, Some(1), Some(2), Some(3), Some(4)]);
+
+    unmount(&folder);
+    let error = bucket.claim_schema_ids(CLUSTER, 1..=4).await.unwrap_err();
+    assert_eq!(error.code, ErrorCode::TierUnsupported, "{error}");
+}

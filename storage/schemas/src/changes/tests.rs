@@ -21,6 +21,10 @@ impl Registry {
         self.log.push(record);
     }
 
+    fn skip_ids(&mut self, losses: u16, retired: i32, random: u64) {
+        self.append(RegistryRecord::skipped_ids(self.state.end_of_skip(losses, retired, random)));
+    }
+
     fn change(&mut self, change: RegistryChange) -> Result<ChangeOutcome, RegistryCode> {
         let plan = self.state.plan(&change).map_err(|error| error.code)?;
         plan.records.into_iter().for_each(|record| self.append(record));
@@ -90,7 +94,7 @@ fn a_deleted_schema_returns_with_its_id() {
     );
     assert!(registry.state.versions_with(SchemaPointer::Id(2)).is_err());
     assert_eq!(registry.register("a", avro(r#""string""#), None), Ok((3, 1)));
-    registry.append(registry.state.skip_ids(2, 0, 0));
+    registry.skip_ids(2, 0, 0);
     assert_eq!(registry.register("c", avro(r#""null""#), None), Ok((200_004, 1)));
 }
 
@@ -160,7 +164,7 @@ fn an_adopted_schema_keeps_its_id_in_a_new_subject() {
     registry.append_foreign(
         json!({"subject": "a", "version": 1, "id": 7, "schema": enumeration(&["A"]).text}),
     );
-    registry.append(registry.state.skip_ids(1, 0, 0));
+    registry.skip_ids(1, 0, 0);
     assert_eq!(registry.register("b", enumeration(&["A"]), None), Ok((7, 1)));
     let lax = enumeration(&["no-name"]);
     registry.append_foreign(json!({"subject": "lax", "version": 1, "id": 6, "schema": lax.text}));
@@ -232,7 +236,7 @@ fn the_records_of_the_first_version_stay_readable() {
             is_forced: false,
         })
         .unwrap();
-    registry.append(registry.state.skip_ids(1, 0, 0));
+    registry.skip_ids(1, 0, 0);
     let lines: String = registry
         .log
         .iter()
@@ -278,14 +282,10 @@ proptest! {
 fn the_ids_last_for_a_thousand_random_skips() {
     let (mut registry, mut ends) = (Registry::default(), Vec::new());
     for round in 1..=1_000_u64 {
-        registry.append(registry.state.skip_ids(
-            1,
-            0,
-            round.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32,
-        ));
+        registry.skip_ids(1, 0, round.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32);
         ends.push(registry.state.last_id());
     }
     assert!(ends[9] > 50_000_000 && ends[999] < i32::MAX - 1_000_000, "{ends:?}");
-    registry.append(registry.state.skip_ids(1, i32::MAX - 5, u64::MAX));
+    registry.skip_ids(1, i32::MAX - 5, u64::MAX);
     assert_eq!(registry.state.last_id(), i32::MAX);
 }
