@@ -84,13 +84,13 @@ scenarios! { mirroring
 
 scenarios! { queues
     "needs namespaces": commands, scheduled, limits, kinds_of_logs, restored, rolled_back, secure,
-        dead_memory, small_client, lost_shard, paused_node, stale_node, kills;
+        dead_memory, small_client, lost_shard, paused_node, stale_node, evicted, kills;
     "soak: needs namespaces": many_kills, slow_restore;
 }
 
 scenarios! { schemas
     "needs namespaces": api, limits, commands, serializers, required, adoption, adoption_restored,
-        mirrored, restored, rollbacks, emptied, deleted, retired, other_source, stale_node, kills,
+        mirrored, restored, rollbacks, emptied, deleted, retired, two_restores, other_source, stale_node, kills,
         avro_pairs, protobuf_values;
     "needs namespaces and Node": javascript, secure;
     "soak: needs namespaces": many_kills, many_avro_pairs;

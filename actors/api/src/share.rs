@@ -22,14 +22,14 @@ pub struct ShareGroupDetails {
 
 impl ShareGroupDetails {
     /// Removes the logs that a caller may not see, and the settings unless it may see them.
-    pub fn restrict(&mut self, sees_settings: bool, is_kept: impl Fn(&str) -> bool) {
+    pub fn restrict(&mut self, sees_settings: bool, may_see_log: impl Fn(&str) -> bool) {
         if !sees_settings {
             (self.settings, self.are_settings_hidden) = (BTreeMap::new(), true);
         }
-        self.partitions.retain(|it| is_kept(&it.log));
+        self.partitions.retain(|it| may_see_log(&it.log));
         for member in &mut self.members {
-            member.logs.retain(|log| is_kept(log));
-            member.assigned.retain(|it| is_kept(&it.log));
+            member.logs.retain(|log| may_see_log(log));
+            member.assigned.retain(|it| may_see_log(&it.log));
         }
     }
 }
@@ -62,6 +62,9 @@ pub struct SharePartition {
     pub partition: u32,
     /// The first offset that is not finished.
     pub start: u64,
+    /// True if the group has lost its position, so that `start` means nothing. It then needs a reset.
+    #[serde(default)]
+    pub needs_reset: bool,
     /// The offsets that are due and have no lock, and those that were never read. `null` if the partition is not available.
     pub waiting: Option<u64>,
     /// The records that workers have.

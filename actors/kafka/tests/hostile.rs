@@ -28,6 +28,7 @@ const MUTATIONS_FULL: usize = 1_000_000;
 const MUTATIONS_BY_PORT: usize = 20_000;
 const FACTOR: usize = 4;
 const SLACK_BYTES: usize = 64 * 1024;
+const LIST_GROUPS: [u8; 10] = [0, 16, 0, 0, 0, 0, 0, 7, 0xff, 0xff];
 
 /// Decodes `frame`. Returns the peak of the allocated memory, including the frame itself.
 fn decode_counted(frame: &[u8]) -> (usize, Result<(), String>) {
@@ -63,6 +64,10 @@ fn send_mutants(mut recordings: Vec<Recording>) {
     let turns = configured.and_then(|turns| turns.parse().ok()).unwrap_or(MUTATIONS_BY_PORT);
     let (survived, worst) = client.send_mutants(&recordings, turns);
     print_line(&format!("{turns} mutations by port: {survived} survived, at most {worst} bytes"));
+    // The mutants have created groups of all kinds, so this request asks every coordinator and shard.
+    let peak = client.lowest_peak(&LIST_GROUPS);
+    print_line(&format!("ListGroups takes {peak} bytes"));
+    assert!(peak <= SLACK_BYTES / 2, "ListGroups takes {peak} bytes");
 }
 
 fn decode_mutants(recordings: &[Recording]) {

@@ -4,10 +4,24 @@ use crate::shares::Shares;
 use pyralog_model::{ApiError, Durability, LeaderEpoch, LogNumber, PartitionId};
 use pyralog_shen::Watermarks;
 
+/// Why an evicted queue does not run in a restored log.
+pub(crate) const EVICTED: &str = "the group does not know which records are finished, because share_memory was full while \
+    the log was deleted; choose a new start with `pyralog group reset --partition N`";
+
 impl Shares {
     /// True if a partition belongs to this log, or a restore has given it records of this log.
     pub(crate) fn continues(&self, id: PartitionId, log: LogNumber) -> bool {
         log == id.log || self.shen.view().directory().inherited_end(id, log).is_some()
+    }
+
+    /// The stored queue in which a partition continues. Each one comes with its log, and the newest log counts.
+    pub(crate) fn continued_queue<T>(
+        &self,
+        id: PartitionId,
+        queues: impl IntoIterator<Item = (T, LogNumber)>,
+    ) -> Option<T> {
+        let continued = queues.into_iter().filter(|(_, log)| self.continues(id, *log));
+        continued.max_by_key(|(_, log)| *log).map(|(queue, _)| queue)
     }
 
     /// The offset before which a partition has the records that it had in this log and epoch. A recovery or a restore

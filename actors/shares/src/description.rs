@@ -1,13 +1,13 @@
 //! Describes share groups, from their stored states, the ends of their logs, and their running queues.
 
+use crate::continuity::EVICTED;
 use crate::leaders::{LeaderReply, LeaderRequest};
 use crate::partition::{LiveQueue, QueueKey};
 use crate::shard::requests::{
     GroupReport, GroupRequest, QueueReport, QueueRequest, ShardReply, ShardRequest,
 };
 use crate::shares::{Shares, unexpected_reply};
-use futures::future::try_join_all;
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_api::{ShareGroupDetails, SharePartition};
 use pyralog_model::{ApiError, Offset, PartitionId};
 use pyralog_shen::{Watermarks, is_epoch_gap};
@@ -18,6 +18,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 /// The time for the ends of the logs, and again for the ages. Both are left out afterwards.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(3);
+/// The request to each shard takes some KB, also for an empty list.
+const SHARD_LISTS_MAX: usize = 4;
 const AGE_READS_MAX: usize = 8;
 const EPOCH_LOOKUPS_MAX: usize = 64;
 /// How long the status mentions dropped and expired records.
@@ -59,7 +61,8 @@ impl Shares {
                 _ => Err(unexpected_reply()),
             }
         });
-        let mut reports = try_join_all(lists).await?.concat();
+        let mut reports =
+            stream::iter(lists).buffer_unordered(SHARD_LISTS_MAX).try_concat().await?;
         reports.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(reports)
     }
@@ -165,17 +168,16 @@ impl Shares {
                 .for_each(|it| stored.entry((it.log.as_str(), it.partition)).or_default().push(it));
             Vec::from_iter(partitions.into_iter().map(|(log, id)| {
                 let queues = stored.get(&(log.as_str(), id.partition.0)).into_iter().flatten();
-                let own = queues
-                    .filter(|it| self.continues(id, it.log_number))
-                    .max_by_key(|it| it.log_number);
-                let own = own.copied().cloned().unwrap_or_default();
+                let own = self.continued_queue(id, queues.map(|it| (*it, it.log_number)));
+                let own = own.cloned().unwrap_or_default();
                 (QueueKey { group: report.name.clone(), id }, QueueReport { log, ..own })
             }))
         };
         let mut all = Vec::from_iter(reports.iter().zip(partitions).map(stored));
         let unchecked = self.forget_lost_offsets(&mut all, &ends).await;
         let mut describe = |(key, stored): (QueueKey, QueueReport)| {
-            let ends = ends.get(&key.id).filter(|_| !unchecked.contains(&key));
+            let ends =
+                ends.get(&key.id).filter(|_| !stored.is_evicted && !unchecked.contains(&key));
             self.describe_queue(key.id, stored, ends, live.remove(&key).unwrap_or_default())
         };
         all.into_iter().map(|queues| queues.into_iter().map(&mut describe).collect()).collect()
@@ -281,6 +283,7 @@ impl Shares {
             log: stored.log,
             partition: id.partition.0,
             start: stored.start.max(log_start),
+            needs_reset: stored.is_evicted,
             waiting: unread.map(|unread| (unread + stored.due).saturating_sub(live.locked)),
             locked: live.locked,
             delayed: stored.delayed,
@@ -290,7 +293,7 @@ impl Shares {
             dropped: counts.dropped,
             expired: counts.expired + removed,
             oldest_age_ms: None,
-            problem: live.problem.or(forgotten),
+            problem: stored.is_evicted.then(|| EVICTED.to_owned()).or(live.problem).or(forgotten),
         };
         DescribedQueue { shown, id, first_due: stored.first_due, has_recent_loss }
     }

@@ -137,7 +137,12 @@ pub(crate) async fn run(
     let is_missing = matches!(error.code, ErrorCode::GroupNotFound | ErrorCode::LogNotFound);
     let refuse_all = async {
         while let Some(message) = mailbox.recv().await {
+            // A reset may have removed the cause.
+            let is_changed = matches!(message, QueueMessage::Refresh(_));
             message.refuse(error.clone());
+            if is_changed {
+                break;
+            }
         }
     };
     let _ = timeout(if is_missing { Duration::ZERO } else { RETRY_PAUSE }, refuse_all).await;

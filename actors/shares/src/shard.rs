@@ -3,6 +3,7 @@
 //! It takes all waiting requests, appends their records together, and replies after the commit. After an unknown outcome
 //! it replays the log.
 
+mod deleted;
 mod earlier;
 pub(crate) mod members;
 pub(crate) mod queues;
@@ -15,6 +16,7 @@ pub(crate) mod tests;
 
 use crate::memory::MemoryShare;
 use crate::shares::Shares;
+use deleted::CheckedQueue;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use pyralog_behaviour::Vitals;
@@ -144,10 +146,11 @@ impl RunningShard<'_> {
         let (view, directory) = (self.shares.shen.view(), self.shares.shen.view().directory());
         let delay = view.deleted_log_retention().max(QUEUE_CHECK_INTERVAL);
         let delay_ms = delay.as_millis().try_into().unwrap_or(i64::MAX);
-        self.state.forget_deleted(self.shares.now(), delay_ms, |log, partition, state, current| {
+        self.state.forget_deleted(self.shares.now(), delay_ms, |queue| {
+            let CheckedQueue { log, partition, state, current_log } = *queue;
             let successor = view.log(log).filter(|it| partition < it.partitions);
             // A successor that has a queue of its own needs no other one.
-            let is_continued = successor.filter(|it| it.number != current).is_some_and(|it| {
+            let is_continued = successor.filter(|it| it.number != current_log).is_some_and(|it| {
                 let id = PartitionId::new(it.number.0, partition);
                 state.next == 0
                     || directory.inherited_end(id, state.log).is_some()

@@ -17,6 +17,7 @@ SCENARIOS: Scenarios = {
     "rolled-back": logs.new_records_at_lost_offsets_are_offered,
     "stale-node": logs.a_node_that_has_missed_a_restore_takes_no_queue,
     "slow-restore": logs.a_queue_outlasts_a_slow_restore,
+    "evicted": logs.an_evicted_queue_repeats_no_job,
     "secure": rights.each_letter_needs_the_rights_of_its_author,
     "lost-shard": faults.an_acceptance_waits_for_its_commit,
     "paused-node": faults.a_paused_node_stops_no_work_in_other_partitions,

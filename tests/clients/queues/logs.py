@@ -227,3 +227,33 @@ def a_queue_outlasts_a_slow_restore(site: Site) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(content)
     equal(values(group.work(1)), ["b"])
+
+
+def an_evicted_queue_repeats_no_job(site: Site) -> None:
+    cluster = Cluster(site, Folder(site.folder), share_memory="1MiB")
+    log = Log(cluster, "jobs").create(BACKED_UP, partitions=1)
+    group, later = Group(cluster).create("--scheduled"), int(time.time() * 1_000) + 3_600_000
+    produce(cluster, "jobs", "a")
+    equal(values(group.work(1)), ["a"])
+    produce(cluster, "jobs", range(40_000), headers={"pyralog.deliver.at": str(later)})
+
+    def problem() -> str:
+        return str(cluster.get(group.path)["share"]["partitions"][0].get("problem"))
+
+    eventually(lambda: group.take() or problem(), lambda it: "share_memory" in it, "a pause")
+    cluster.run("backup", "now")
+    log.delete()
+    Log(cluster, "other").create({}, partitions=1)
+    produce(cluster, "other", range(40_000), headers={"pyralog.deliver.at": str(later)})
+    other, node = Group(cluster, log="other"), cluster.pyramids["pyramid-1"]
+    eventually(
+        lambda: other.take() or node.log.read_text(), lambda it: "forgets its" in it, "the eviction"
+    )
+    cluster.run("log", "restore", "jobs")
+    assert "group reset" in problem(), problem()
+    refusal = cluster.request_once("POST", f"{group.path}/take", {"log": "jobs"})[0]
+    assert "group reset" in refusal["error"]["message"], refusal
+    assert cluster.run_once("group", "reset", "g", "--log=jobs", "--shift-by=1").returncode == 1
+    cluster.run("group", "reset", "g", "--log=jobs", "--partition=0", "--to-latest")
+    produce(cluster, "jobs", "b")
+    equal(values(group.work(1)), ["b"])

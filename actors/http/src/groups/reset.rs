@@ -39,7 +39,7 @@ pub async fn reset_offsets(
     let numbers = requested_partitions(&log, request.partitions)?;
     let committed = match &found {
         FoundGroup::Share(it) => {
-            let starts = it.partitions.iter().filter(|it| it.log == request.log);
+            let starts = it.partitions.iter().filter(|it| it.log == request.log && !it.needs_reset);
             let starts = BTreeMap::from_iter(starts.map(|it| (it.partition, it.start as i64)));
             numbers.iter().map(|number| starts.get(number).copied()).collect()
         }

@@ -110,6 +110,11 @@ impl Client {
         (survived, worst)
     }
 
+    /// The lowest peak of the allocated memory in some repetitions of a request.
+    pub fn lowest_peak(&mut self, frame: &[u8]) -> usize {
+        (0..20).map(|_| self.send_counted(frame).1).min().expect("there are repetitions")
+    }
+
     /// Sends `frame`. Returns whether the connection is still open, and the peak of the allocated
     /// memory.
     fn send_counted(&mut self, frame: &[u8]) -> (bool, usize) {

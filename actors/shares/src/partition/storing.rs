@@ -1,6 +1,7 @@
 //! Loads the state of a queue from its shard, and writes it there. A write is repeated until the shard takes or fences it.
 
 use super::{Activity, Event, QueueKey, Reply, RunningQueue};
+use crate::continuity::EVICTED;
 use crate::memory::PerBudget;
 use crate::queue::Queue;
 use crate::settings::ShareSettings;
@@ -60,16 +61,17 @@ impl RunningQueue {
         // The stored state may belong to a successor of this log that this node does not know yet.
         if state.log >= shares.shen.view().directory().next_log_number() {
             shares.shen.view().wait_for_current_directory(DIRECTORY_TIMEOUT).await?;
-            shares.shen.view().log_by_number(id.log)?;
         }
-        let own_log = Some(state.log).filter(|log| shares.continues(id, *log));
-        let newer = earlier
-            .into_iter()
-            .filter(|(_, log)| Some(*log) > own_log && shares.continues(id, *log));
-        let to = newer.max_by_key(|(_, log)| *log).map(|(generation, _)| generation);
-        if to.is_some() || own_log.is_none() && state.next > 0 {
+        shares.shen.view().log_by_number(id.log)?;
+        let earlier = earlier.into_iter().map(|(generation, log)| (Some(generation), log));
+        // The current queue has no generation here.
+        let continued = shares.continued_queue(id, earlier.chain([(None, state.log)]));
+        let to = continued.flatten();
+        if to.is_some() || continued.is_none() && state.next > 0 {
             ask(QueueRequest::Switch { position, to }).await?;
             return Err(ApiError::new(ErrorCode::Fenced, "another log had this name before"));
+        } else if state.is_evicted() {
+            return Err(ApiError::new(ErrorCode::RequestInvalid, EVICTED));
         }
         let watermarks = records.watermarks(id)?;
         let end = shares.unchanged_end(id, state.log, state.epoch).await?;

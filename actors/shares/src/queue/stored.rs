@@ -12,7 +12,7 @@ pub(crate) struct QueueState {
     /// The log and its epoch say which records the offsets mean.
     pub(crate) log: LogNumber,
     pub(crate) epoch: LeaderEpoch,
-    /// The first offset that was never read.
+    /// The first offset that was never read. `u64::MAX` marks an evicted queue.
     pub(crate) next: u64,
     pub(crate) unfinished: Vec<UnfinishedRun>,
     pub(crate) counts: QueueCounts,
@@ -61,6 +61,15 @@ pub(crate) type ParkedChanges = Vec<(u64, Option<Parked>)>;
 impl QueueState {
     pub(crate) fn starting_at(log: LogNumber, epoch: LeaderEpoch, start: Offset) -> QueueState {
         QueueState { log, epoch, next: start.0, ..QueueState::default() }
+    }
+
+    /// Gives up the offsets, but not the fact that the group has worked in this log.
+    pub(crate) fn evict(&mut self) {
+        (self.next, self.unfinished) = (u64::MAX, Vec::new());
+    }
+
+    pub(crate) fn is_evicted(&self) -> bool {
+        self.next == u64::MAX
     }
 }
 

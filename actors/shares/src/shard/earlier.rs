@@ -70,14 +70,10 @@ impl ShardState {
                 (name.to_owned(), log.to_owned(), partition, generation)
             });
         for key in Vec::from_iter(keys) {
-            self.delete_earlier_queue(key);
+            self.earlier.remove(&key);
+            self.parked.abandon(key.3);
+            self.unsaved.push(state_key(key).deleted());
         }
-    }
-
-    pub(super) fn delete_earlier_queue(&mut self, key: EarlierKey) {
-        self.earlier.remove(&key);
-        self.parked.abandon(key.3);
-        self.unsaved.push(state_key(key).deleted());
     }
 }
 

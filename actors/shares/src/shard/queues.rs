@@ -7,8 +7,8 @@ use crate::memory::PerBudget;
 use crate::queue::QueueTime;
 use crate::queue::stored::{Parked, QueueState};
 use pyralog_bugs::ClusterBug;
-use pyralog_model::{ApiError, ErrorCode, LogNumber};
-use std::collections::{BTreeMap, BTreeSet};
+use pyralog_model::{ApiError, ErrorCode};
+use std::collections::BTreeMap;
 
 /// The most parked records in one reply or write.
 pub(crate) const KEYS_PER_MESSAGE: usize = 50_000;
@@ -46,6 +46,10 @@ impl ParkedKeys {
         self.abandoned.extend(self.by_generation.contains_key(&generation).then_some(generation));
     }
 
+    pub(super) fn has_delayed(&self, generation: QueueGeneration) -> bool {
+        self.of(generation, 0).any(|(_, parked)| parked != Parked::DEAD)
+    }
+
     fn of(&self, generation: QueueGeneration, from: u64) -> impl Iterator<Item = (u64, Parked)> {
         self.by_generation
             .get(&generation)
@@ -63,7 +67,8 @@ impl ParkedKeys {
         end: u64,
     ) -> QueueReport {
         let QueueState { log: log_number, epoch, next, ref unfinished, counts } = *state;
-        let next = next.min(end);
+        let is_evicted = state.is_evicted();
+        let next = if is_evicted { 0 } else { next.min(end) };
         let mut report = QueueReport {
             log: log.to_owned(),
             partition,
@@ -74,8 +79,12 @@ impl ParkedKeys {
             start: next,
             first_due: next,
             counts,
+            is_evicted,
             ..Default::default()
         };
+        if is_evicted {
+            return report;
+        }
         for run in unfinished.iter().filter(|run| run.start < end) {
             let length = run.offsets().end.min(end) - run.start;
             report.start = report.start.min(run.start);
@@ -116,61 +125,6 @@ impl ShardState {
         PerBudget {
             unfinished: (keys - self.parked.dead) * KEY_BYTES,
             dead: self.parked.dead * KEY_BYTES,
-        }
-    }
-
-    /// Deletes the queues whose partitions have been deleted for this long. While the memory is full, those with delayed
-    /// records go at once. `is_deleted` gets log, partition, state, and the log of the partition's current queue.
-    pub(crate) fn forget_deleted(
-        &mut self,
-        now: QueueTime,
-        delay_ms: i64,
-        is_deleted: impl Fn(&str, u32, &QueueState, LogNumber) -> bool,
-    ) {
-        let known = std::mem::take(&mut self.deleted_since_ms);
-        let evicted = self.parked.by_generation.iter().filter(|(_, keys)| {
-            self.is_memory_full.unfinished && keys.values().any(|it| *it != Parked::DEAD)
-        });
-        let evicted = BTreeSet::from_iter(evicted.map(|(generation, _)| *generation));
-        let mut is_due = |log: &str, partition, generation, state: &QueueState, current| {
-            if !is_deleted(log, partition, state, current) {
-                return false;
-            } else if evicted.contains(&generation) {
-                tracing::warn!(
-                    log,
-                    partition,
-                    "share_memory is full, so a share group forgets its work in a deleted log"
-                );
-                return true;
-            }
-            let since_ms = known.get(&generation).copied().unwrap_or(now.monotonic_ms);
-            self.deleted_since_ms.insert(generation, since_ms);
-            now.monotonic_ms - since_ms >= delay_ms
-        };
-        for (name, group) in &mut self.groups {
-            for (log, queues) in &mut group.logs {
-                let due = queues.extract_if(.., |partition, it| {
-                    is_due(log, *partition, it.generation, &it.state, it.state.log)
-                });
-                for (partition, queue) in due {
-                    self.unsaved
-                        .push(StateKey::Queue(name.clone(), log.clone(), partition).deleted());
-                    self.parked.abandon(queue.generation);
-                }
-            }
-        }
-        let due = self.earlier.iter().filter(|((name, log, partition, generation), state)| {
-            let current = self.groups.get(name).and_then(|it| it.logs.get(log)?.get(partition));
-            is_due(
-                log,
-                *partition,
-                *generation,
-                state,
-                current.map_or(state.log, |it| it.state.log),
-            )
-        });
-        for key in Vec::from_iter(due.map(|(key, _)| key.clone())) {
-            self.delete_earlier_queue(key);
         }
     }
 

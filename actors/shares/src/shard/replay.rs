@@ -57,7 +57,11 @@ impl ShardReplay {
         }
         let with_keys = BTreeSet::from_iter(state.parked.by_generation.keys().copied());
         state.parked.last_generation = used.last().max(with_keys.last()).copied().unwrap_or(0);
-        with_keys.difference(&used).for_each(|generation| state.parked.abandon(*generation));
+        let current =
+            queues.values().flat_map(|it| it.values()).map(|it| (it.generation, &it.state));
+        let all = current.chain(state.earlier.iter().map(|(key, queue)| (key.3, queue)));
+        let owners = BTreeSet::from_iter(all.filter(|(_, it)| !it.is_evicted()).map(|it| it.0));
+        with_keys.difference(&owners).for_each(|generation| state.parked.abandon(*generation));
         for key in logs {
             let (of_log, (name, log)) = (queues.remove(&key).unwrap_or_default(), key);
             match state.group(&name) {

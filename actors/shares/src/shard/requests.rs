@@ -144,6 +144,8 @@ pub(crate) struct QueueReport {
     pub(crate) dying: u64,
     pub(crate) dead: u64,
     pub(crate) counts: QueueCounts,
+    /// The offsets are unknown then.
+    pub(crate) is_evicted: bool,
 }
 
 impl ShardRequest {

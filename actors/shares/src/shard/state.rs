@@ -263,10 +263,11 @@ impl ShardState {
             if old.is_some_and(|it| it.state.log != state.log && it.state.next > 0) {
                 self.switch_queue(name, &log, partition, None);
             }
+            // In this order, a crash leaves one of the two queues.
+            self.replace_queue(name, &log, partition, state);
             self.delete_earlier_queues(name, &log, partition..=partition, |it| {
                 restored_from.contains(&it)
             });
-            self.replace_queue(name, &log, partition, state);
         }
         if is_new {
             self.unsaved.push(StateKey::Log(name.to_owned(), log).with(&()));

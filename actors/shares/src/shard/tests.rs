@@ -199,18 +199,42 @@ fn a_switch_keeps_the_queue_of_a_deleted_log_through_any_crash() {
 }
 
 #[test]
-fn an_earlier_queue_goes_with_its_group_after_the_delay_and_when_the_memory_is_full() {
-    for (delay_ms, is_memory_full) in [(None, false), (Some(0), false), (Some(10), true)] {
+fn an_earlier_queue_goes_with_its_group_and_after_the_delay() {
+    for delay_ms in [None, Some(0)] {
         let mut shard = TestShard::with_earlier_queue();
-        shard.state.is_memory_full.unfinished = is_memory_full;
         match delay_ms {
             None => _ = shard.ask(GroupRequest::Delete { keeps_settings: false }).unwrap(),
-            Some(ms) => shard.state.forget_deleted(time(0), ms, |_, _, state, _| state.next > 0),
+            Some(ms) => shard.state.forget_deleted(time(0), ms, |it| it.state.next > 0),
         }
         shard.log.append(&mut shard.state.unsaved);
         shard.fail_over(usize::MAX);
         shard.state.sweep();
         assert_eq!((shard.state.earlier.len(), shard.state.bytes()), (0, Default::default()));
+    }
+}
+
+#[test]
+fn a_full_memory_evicts_only_queues_with_delayed_records_and_remembers_that() {
+    for (is_earlier, is_dead) in [(false, false), (true, false), (false, true), (true, true)] {
+        let mut shard = TestShard::new();
+        shard.queue(QueueRequest::Load { writer: 1, log: LogNumber(9) }).unwrap();
+        shard.write(1, 1, 10).unwrap();
+        let position = WritePosition { writer: 1, sequence: 2 };
+        let changes = Vec::from_iter(is_dead.then_some((10, Some(Parked::DEAD))));
+        shard.queue(QueueRequest::Write { position, changes, state: None }).unwrap();
+        if is_earlier {
+            shard.queue(QueueRequest::Switch { position, to: None }).unwrap();
+        }
+        shard.state.is_memory_full.unfinished = true;
+        shard.state.forget_deleted(time(0), 10, |it| it.state.next > 0);
+        shard.log.append(&mut shard.state.unsaved);
+        shard.fail_over(usize::MAX);
+        shard.state.sweep();
+        let queues = shard.report().queues;
+        let queue = queues.iter().find(|it| it.log_number == LogNumber(9)).unwrap();
+        assert_eq!((queue.is_evicted, queue.dead), (!is_dead, u64::from(is_dead)));
+        assert_eq!(shard.state.bytes().unfinished, 0);
+        assert_eq!(shard.write(1, 3, 11).is_ok(), is_dead && !is_earlier);
     }
 }
 
@@ -284,7 +308,7 @@ fn the_queues_of_a_deleted_log_go_after_the_delay_and_its_name_at_the_limit() {
     for (now_ms, is_deleted, queues) in
         [(0, true, 1), (9, false, 1), (10, true, 1), (19, true, 1), (20, true, 0)]
     {
-        shard.state.forget_deleted(time(now_ms), 10, |_, _, _, _| is_deleted);
+        shard.state.forget_deleted(time(now_ms), 10, |_| is_deleted);
         assert_eq!(shard.report().queues.len(), queues, "{now_ms}");
     }
     shard.state.sweep();

@@ -96,7 +96,7 @@ fn write_start(
     out: &mut WireWriter,
 ) {
     out.i32(index);
-    out.i64(queue.map_or(-1, |it| it.start as i64));
+    out.i64(queue.filter(|it| !it.needs_reset).map_or(-1, |it| it.start as i64));
     out.i32(-1); // leader epoch
     if version >= LAG_SINCE {
         out.i64(
