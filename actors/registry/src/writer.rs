@@ -27,6 +27,8 @@ const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);
 const LOSSES_MAX: u32 = 100;
 /// This is far less than a skip.
 const UNRETIRED_IDS_MAX: i32 = 10_000;
+const UNCONFIRMED_RESTORE: &str = "this cluster was restored and has no bucket, so it cannot know the schema ids of another \
+    restore of the same archives. Restart the clients that have used such a restore, and then run `pyralog schema adopt`";
 
 pub(crate) struct WriterJob {
     registry: Arc<Registry>,
@@ -79,7 +81,7 @@ impl WriterJob {
         self.registry.check_is_owned()?;
         let state = match ClusterBug::RegistryWriterIsUnfenced.is_planted() {
             true => self.registry.known(),
-            false => self.state_after_losses(log).await?,
+            false => self.state_after_losses(log, false).await?,
         };
         let (last, has_just_skipped) = (state.last_id(), state.has_just_skipped());
         let plan = off_thread(move || state.plan(&change)).await?;
@@ -96,6 +98,7 @@ impl WriterJob {
     async fn state_after_losses(
         &self,
         log: &LedPartition,
+        is_confirmed: bool,
     ) -> Result<Arc<RegistryState>, RegistryError> {
         let state = self.whole_state(log).await?;
         let (view, is_empty) = (self.registry.shen.view(), log.watermarks()?.high == Offset::ZERO);
@@ -108,6 +111,8 @@ impl WriterJob {
         let retired = view.last_retired_schema_id().await?;
         if losses == 0 && retired == 0 && !self.was_restored() {
             return Ok(state);
+        } else if !is_confirmed && self.was_restored() && view.tier().is_err() {
+            return Err(RegistryCode::NotPermitted.error(UNCONFIRMED_RESTORE));
         }
         let skip = self.prepare_skip(&state, losses.max(1), retired).await?;
         self.append(log, &[skip]).await?;
@@ -193,7 +198,7 @@ impl WriterJob {
         view.directory().check_not_mirrored(&schemas_log())?;
         let settings = view.log_by_number(log.id().log)?.settings.clone();
         if settings.registry_owner() == RegistryOwner::Pyralog {
-            return Ok(());
+            return self.state_after_losses(log, true).await.map(drop);
         } else if settings.durability != Durability::Fsync || settings.is_tiered() {
             return Err(not_adoptable(
                 "the log _schemas must have pyralog.durability=fsync, and must not be tiered",

@@ -61,7 +61,7 @@ pub enum SchemaCommand {
         #[command(flatten)]
         api: ApiFlags,
     },
-    /// Take the log _schemas over from another registry, with all ids
+    /// Take the log _schemas over from another registry with all ids, or after a restore from archives
     Adopt(ApiFlags),
     /// Open the log _schemas to another registry
     Release(ApiFlags),

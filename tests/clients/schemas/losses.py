@@ -24,6 +24,7 @@ def copy(source: object, target: object) -> None:
 def archive(cluster: Cluster, nodes: list[Node]) -> None:
     for node in nodes:
         node.stop()
+        shutil.rmtree(f"{node.data}.archive", ignore_errors=True)
         copy(node.data, f"{node.data}.archive")
     start(cluster, nodes)
 
@@ -45,6 +46,13 @@ def roll_back(cluster: Cluster, nodes: list[Node]) -> None:
         node.command.pop()
 
 
+def register_after_confirmation(cluster: Cluster, schema: str) -> int:
+    refusal = ask(cluster, "POST", "/subjects/s/versions", {"schema": schema})
+    assert "pyralog schema adopt" in refusal.get("message", ""), refusal
+    cluster.run("schema", "adopt")
+    return register(cluster, "s", schema)
+
+
 def each_rollback_skips_further(site: Site) -> None:
     cluster = Cluster(site, None)
     pyramids = list(cluster.pyramids.values())
@@ -61,7 +69,14 @@ def each_rollback_skips_further(site: Site) -> None:
     archive(cluster, nodes)
     lost = register(cluster, "s", record("a"))
     roll_back(cluster, nodes)
-    assert register(cluster, "s", record("b")) > lost
+    known = register_after_confirmation(cluster, record("b"))
+    assert known > lost
+
+    archive(cluster, nodes)
+    lost = register(cluster, "s", record("c"))
+    roll_back(cluster, nodes)
+    equal(register(cluster, "s", record("b")), known)
+    assert register_after_confirmation(cluster, record("d")) > lost
 
 
 def an_emptied_log_skips_at_any_leader(site: Site) -> None:
