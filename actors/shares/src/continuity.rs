@@ -48,7 +48,7 @@ impl Shares {
         }
     }
 
-    /// A log in memory skips offsets at a restart. They never had records, so they have not expired.
+    /// A log in memory skips offsets after a crash. Nobody knows then which of the removed offsets had records.
     pub(crate) fn may_have_skipped_offsets(
         &self,
         id: PartitionId,

@@ -24,6 +24,8 @@ const AGE_READS_MAX: usize = 8;
 const EPOCH_LOOKUPS_MAX: usize = 64;
 /// How long the status mentions dropped and expired records.
 const LOSS_WARNING_MS: i64 = 24 * 3_600_000;
+const UNKNOWN_LOSS: &str = "the log is in memory, and may have lost unread records when its leader changed or restarted; \
+    `expired` omits them. Keep jobs that must not be lost in a log with pyralog.durability=fsync";
 
 /// A partition, with what only this module needs.
 struct DescribedQueue {
@@ -279,6 +281,9 @@ impl Shares {
                 counts.forgotten
             )
         });
+        let has_unknown_loss =
+            may_have_skipped && log_start > next || is_recent(counts.last_unknown_loss_ms);
+        let loss = forgotten.or(has_unknown_loss.then(|| UNKNOWN_LOSS.to_owned()));
         let shown = SharePartition {
             log: stored.log,
             partition: id.partition.0,
@@ -293,7 +298,7 @@ impl Shares {
             dropped: counts.dropped,
             expired: counts.expired + removed,
             oldest_age_ms: None,
-            problem: stored.is_evicted.then(|| EVICTED.to_owned()).or(live.problem).or(forgotten),
+            problem: stored.is_evicted.then(|| EVICTED.to_owned()).or(live.problem).or(loss),
         };
         DescribedQueue { shown, id, first_due: stored.first_due, has_recent_loss }
     }

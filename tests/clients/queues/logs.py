@@ -97,6 +97,16 @@ def only_records_that_exist_are_offered(site: Site) -> None:
         equal(values(group.work(1)), [value])
         cluster.restart()
         group.wait_for(waiting=0, expired=0)
+    assert "is in memory" not in warnings(cluster)
+    produce(cluster, "memory", ["released", "unread"])
+    group.end("release", group.take(1), delay_ms=3_600_000)
+    for value in "gh":
+        cluster.restart()
+        eventually(lambda: warnings(cluster), lambda it: "is in memory" in it, "the warning")
+        produce(cluster, "memory", value)
+        equal(values(group.work(1)), [value])
+        group.wait_for(waiting=0, delayed=0, expired=1)
+        assert "is in memory" in warnings(cluster)
 
 
 def a_queue_goes_on_in_a_tiered_log_and_after_restores(site: Site) -> None:

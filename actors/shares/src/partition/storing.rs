@@ -87,7 +87,7 @@ impl RunningQueue {
             keys.into_iter().for_each(|(offset, parked)| queue.load_parked(offset, parked));
         }
         if shares.may_have_skipped_offsets(id, state.epoch, &watermarks) {
-            queue.skip_to(watermarks.log_start.0);
+            queue.skip_uncounted(shares.clock.wall().0, watermarks.log_start.0);
         }
         if (state.log, state.epoch) != (id.log, watermarks.epoch) {
             queue.mark_changed();

@@ -49,6 +49,8 @@ pub(crate) struct QueueCounts {
     pub(crate) last_forgotten_ms: i64,
     /// When a record was last dropped or expired, in milliseconds since 1970.
     pub(crate) last_loss_ms: i64,
+    /// When the queue last went past unread offsets of a log in memory, without knowing which of them had records.
+    pub(crate) last_unknown_loss_ms: i64,
 }
 
 /// A due time in milliseconds in the upper 48 bits, and the failed attempts in the lower 16. All bits mean *dead*.

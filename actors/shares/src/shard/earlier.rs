@@ -2,9 +2,9 @@
 
 use super::queues::record_of;
 use super::records::{QueueGeneration, StateKey, StoredQueue, WritePosition};
-use super::state::{QUEUES_MAX, ShardState};
+use super::state::{QUEUES_MAX, ShardState, too_many};
 use crate::queue::stored::QueueState;
-use pyralog_model::LogNumber;
+use pyralog_model::{ApiError, LogNumber};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -27,6 +27,14 @@ impl ShardState {
         queues.map(|((_, _, partition, generation), state)| (*partition, *generation, state))
     }
 
+    /// Comes before switches that add this many earlier queues.
+    pub(super) fn check_room_for_earlier(&self, count: usize) -> Result<(), ApiError> {
+        match count > 0 && self.earlier.len() + count > QUEUES_MAX {
+            true => Err(too_many(QUEUES_MAX, "partitions of share groups in deleted logs")),
+            false => Ok(()),
+        }
+    }
+
     /// Keeps a queue as an earlier one. It is replaced by the earlier queue `to`, or by one that begins at offset 0.
     ///
     /// A crash can leave a generation under both of its keys. The replay then keeps the current queue.
@@ -42,7 +50,7 @@ impl ShardState {
         let queues = self.groups.get_mut(name).and_then(|it| it.logs.get_mut(log));
         let queues = queues.expect("the caller has found the queue");
         let old = queues.remove(&partition).expect("the caller has found it");
-        if old.state.next > 0 && self.earlier.len() < QUEUES_MAX {
+        if old.state.next > 0 {
             self.unsaved.push(state_key(key(old.generation)).with(&old.state));
             self.earlier.insert(key(old.generation), old.state);
         } else {

@@ -238,6 +238,8 @@ impl ShardState {
                 Ok(ShardReply::Loaded { group, position, state, earlier })
             }
             QueueRequest::Switch { position, to } if position == queue.position => {
+                let is_added = queue.state.next > 0 && to.is_none();
+                self.check_room_for_earlier(is_added.into())?;
                 self.switch_queue(name, &log, partition, to);
                 Ok(ShardReply::Done)
             }

@@ -243,6 +243,13 @@ impl ShardState {
     ) -> Result<(), ApiError> {
         let queues: usize =
             self.groups.values().flat_map(|it| it.logs.values()).map(|it| 1 + it.len()).sum();
+        let old = self.group(name)?.logs.get(&log);
+        let switched = starts.iter().filter(|(partition, new)| {
+            let old = old.and_then(|it| it.get(partition));
+            old.is_some_and(|it| it.state.log != new.log && it.state.next > 0)
+        });
+        let mut switched = BTreeSet::from_iter(switched.map(|(partition, _)| *partition));
+        self.check_room_for_earlier(switched.len())?;
         let group = self.group(name)?;
         let is_new = !group.logs.contains_key(&log);
         let is_full = is_new && group.logs.len() >= LOGS_MAX;
@@ -259,8 +266,7 @@ impl ShardState {
             self.delete_log(name, unused, queues);
         }
         for (partition, state) in starts {
-            let old = self.group(name)?.logs[&log].get(&partition);
-            if old.is_some_and(|it| it.state.log != state.log && it.state.next > 0) {
+            if switched.remove(&partition) {
                 self.switch_queue(name, &log, partition, None);
             }
             // In this order, a crash leaves one of the two queues.
@@ -370,6 +376,6 @@ pub(crate) fn own_letters(name: &str, log: &str) -> ApiError {
     ))
 }
 
-fn too_many(limit: usize, what: &str) -> ApiError {
+pub(super) fn too_many(limit: usize, what: &str) -> ApiError {
     invalid(format!("a shard has at most {limit} {what}; delete unused groups"))
 }

@@ -4,7 +4,7 @@ use super::members::{MEMBERS_MAX, ShareHeartbeat, ShareHeartbeatResult};
 use super::records::{StateRecord, WritePosition};
 use super::replay::ShardReplay;
 use super::requests::{GroupReport, GroupRequest, QueueRequest, ShardReply, ShardRequest};
-use super::state::ShardState;
+use super::state::{QUEUES_MAX, ShardState};
 use crate::admin::SettingChanges;
 use crate::queue::QueueTime;
 use crate::queue::stored::{DeathCause, Parked, QueueState, UnfinishedRun};
@@ -196,6 +196,25 @@ fn a_switch_keeps_the_queue_of_a_deleted_log_through_any_crash() {
         let (_, next, earlier) = load(&mut shard);
         assert_eq!((next, earlier.len()), if kept_second == 0 { (0, 1) } else { (11, 0) });
     }
+}
+
+#[test]
+fn a_shard_without_room_for_an_earlier_queue_refuses_to_replace_it() {
+    let mut shard = TestShard::new();
+    shard.queue(QueueRequest::Load { writer: 1, log: LogNumber(9) }).unwrap();
+    shard.write(1, 1, 10).unwrap();
+    let other = |at: usize| ((String::new(), String::new(), at as u32, 0), QueueState::default());
+    shard.state.earlier.extend((0..QUEUES_MAX).map(other));
+    let switch =
+        QueueRequest::Switch { position: WritePosition { writer: 1, sequence: 1 }, to: None };
+    let (before, starts) = (shard.report(), vec![(0, QueueState::default())]);
+    for refusal in [shard.queue(switch.clone()), shard.ask(reset(&[], starts))] {
+        assert!(refusal.unwrap_err().message.contains("in deleted logs"));
+    }
+    assert_eq!(shard.report(), before);
+    shard.state.earlier.pop_first();
+    shard.queue(switch).unwrap();
+    assert_eq!(shard.report().queues.iter().map(|it| it.delayed).sum::<u64>(), 1);
 }
 
 #[test]
