@@ -35,6 +35,7 @@ pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
     let late_tables = OptionFuture::from(context.queries.as_ref().map(Queries::late_tables));
     let mirror_warnings = OptionFuture::from(context.mirrors.as_ref().map(|it| it.warnings()));
     let share_warnings = OptionFuture::from(context.shares.as_ref().map(|it| it.warnings()));
+    let registry_warning = OptionFuture::from(context.registry.as_ref().map(|it| it.warning()));
     let (
         partitions,
         planner,
@@ -43,6 +44,7 @@ pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
         late_tables,
         mirror_warnings,
         share_warnings,
+        registry_warning,
         cut_off,
     ) = match &context.shen {
         // The replicas are missing only while the node stops.
@@ -55,6 +57,7 @@ pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
                 late_tables,
                 mirror_warnings,
                 share_warnings,
+                registry_warning,
                 context.pharaoh.pyramids_cut_off()
             )
         }
@@ -71,7 +74,7 @@ pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
         .chain(mirror_warnings)
         .chain(share_warnings)
         .flatten()
-        .chain(context.registry.as_ref().and_then(|it| it.warning()));
+        .chain(registry_warning.flatten());
     let days_left = context
         .access
         .trust()

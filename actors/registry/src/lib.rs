@@ -12,6 +12,7 @@
 //! | `backup` | starts the upload of new records |
 
 mod registry;
+mod restores;
 mod session;
 
 mod jobs;

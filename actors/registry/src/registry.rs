@@ -1,7 +1,8 @@
 //! The handle of the registry on a Pyramid, and its subtree.
 
 use crate::jobs::{BackupJob, FollowerJob};
-use crate::orders::QueuedOrder;
+use crate::orders::{INTERRUPTED, QueuedOrder};
+use crate::restores::UNCONFIRMED_RESTORE;
 use crate::session::RegistrySession;
 use crate::writer::WriterJob;
 use pyralog_access::Caller;
@@ -59,13 +60,17 @@ impl Registry {
     }
 
     /// What the status of the cluster must mention.
-    pub fn warning(&self) -> Option<String> {
-        let percent = self.shen.schemas().known().state().bytes() * 100 / REGISTRY_BYTES_MAX;
+    pub async fn warning(&self) -> Option<String> {
+        let state = self.known();
+        let percent = state.bytes() * 100 / REGISTRY_BYTES_MAX;
+        let refusal = |cause: &str| Some(format!("the schema registry takes no changes: {cause}"));
         match self.owner()? {
-            RegistryOwner::Nobody => Some(format!(
-                "the schema registry takes no changes: {}",
-                crate::orders::INTERRUPTED
-            )),
+            RegistryOwner::Nobody => refusal(INTERRUPTED),
+            RegistryOwner::Pyralog if self.awaits_confirmation(&state) => {
+                // This node may not have read the confirmation yet.
+                let state = self.current().await.ok()?;
+                refusal(UNCONFIRMED_RESTORE).filter(|_| self.awaits_confirmation(&state))
+            }
             _ => (percent >= WARNING_PERCENT).then(|| {
                 format!(
                     "the schemas take {percent} % of their {} MiB, and deletions free nothing",

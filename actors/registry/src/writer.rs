@@ -5,11 +5,10 @@
 
 use crate::orders::{OrderResult, QueuedOrder, WriterOrder, schemas_log};
 use crate::registry::{Registry, off_thread};
+use crate::restores::UNCONFIRMED_RESTORE;
 use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_bugs::ClusterBug;
-use pyralog_model::{
-    ApiError, BatchBuilder, CounterNumber, Durability, Offset, PartitionId, RegistryOwner,
-};
+use pyralog_model::{ApiError, BatchBuilder, Durability, Offset, PartitionId, RegistryOwner};
 use pyralog_schemas::{
     ChangeOutcome, RegistryChange, RegistryCode, RegistryError, RegistryRecord, RegistryState,
     SKIPPED_IDS,
@@ -27,8 +26,6 @@ const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);
 const LOSSES_MAX: u32 = 100;
 /// This is far less than a skip.
 const UNRETIRED_IDS_MAX: i32 = 10_000;
-const UNCONFIRMED_RESTORE: &str = "this cluster was restored and has no bucket, so it cannot know the schema ids of another \
-    restore of the same archives. Restart the clients that have used such a restore, and then run `pyralog schema adopt`";
 
 pub(crate) struct WriterJob {
     registry: Arc<Registry>,
@@ -81,7 +78,13 @@ impl WriterJob {
         self.registry.check_is_owned()?;
         let state = match ClusterBug::RegistryWriterIsUnfenced.is_planted() {
             true => self.registry.known(),
-            false => self.state_after_losses(log, false).await?,
+            false => {
+                let state = self.whole_state(log).await?;
+                if self.registry.awaits_confirmation(&state) {
+                    return Err(RegistryCode::NotPermitted.error(UNCONFIRMED_RESTORE));
+                }
+                self.skip_lost_ids(log, state).await?
+            }
         };
         let (last, has_just_skipped) = (state.last_id(), state.has_just_skipped());
         let plan = off_thread(move || state.plan(&change)).await?;
@@ -95,24 +98,22 @@ impl WriterJob {
     }
 
     /// Values and running producers may have ids that the log has lost. These ids must never get other schemas.
-    async fn state_after_losses(
+    async fn skip_lost_ids(
         &self,
         log: &LedPartition,
-        is_confirmed: bool,
+        state: Arc<RegistryState>,
     ) -> Result<Arc<RegistryState>, RegistryError> {
-        let state = self.whole_state(log).await?;
         let (view, is_empty) = (self.registry.shen.view(), log.watermarks()?.high == Offset::ZERO);
         // Only the node that has lost all records can tell its log from a new one, and another one may lead by now.
         let may_be_emptied = is_empty && log.is_just_recovered();
         let losses = log.losses_since_last_record().clamp(may_be_emptied.into(), LOSSES_MAX);
-        if !is_empty && losses == 0 || ClusterBug::RegistryReusesIds.is_planted() {
+        let is_whole = !is_empty && losses == 0 && !self.registry.awaits_confirmation(&state);
+        if is_whole || ClusterBug::RegistryReusesIds.is_planted() {
             return Ok(state);
         }
         let retired = view.last_retired_schema_id().await?;
-        if losses == 0 && retired == 0 && !self.was_restored() {
+        if losses == 0 && retired == 0 && self.registry.last_restore() == 0 {
             return Ok(state);
-        } else if !is_confirmed && self.was_restored() && view.tier().is_err() {
-            return Err(RegistryCode::NotPermitted.error(UNCONFIRMED_RESTORE));
         }
         let skip = self.prepare_skip(&state, losses.max(1), retired).await?;
         self.append(log, &[skip]).await?;
@@ -133,7 +134,7 @@ impl WriterJob {
             clock.monotonic().0,
         ));
         let last = self.claim_ids_after(state.end_of_skip(losses as u16, retired, random)).await?;
-        Ok(RegistryRecord::skipped_ids(last))
+        Ok(RegistryRecord::skipped_ids(last, self.registry.last_restore()))
     }
 
     /// Returns the id before a range that no other cluster in the bucket uses.
@@ -152,12 +153,6 @@ impl WriterJob {
             ..error
         });
         Ok(claimed?.unwrap_or(i32::MAX))
-    }
-
-    /// True after a restore of the whole cluster, from a bucket or from archives.
-    fn was_restored(&self) -> bool {
-        let directory = self.registry.shen.view().directory();
-        directory.cluster_restore().is_some() || directory.counter_floor(CounterNumber::EPOCHS) > 0
     }
 
     async fn whole_state(&self, log: &LedPartition) -> Result<Arc<RegistryState>, RegistryError> {
@@ -198,7 +193,7 @@ impl WriterJob {
         view.directory().check_not_mirrored(&schemas_log())?;
         let settings = view.log_by_number(log.id().log)?.settings.clone();
         if settings.registry_owner() == RegistryOwner::Pyralog {
-            return self.state_after_losses(log, true).await.map(drop);
+            return self.skip_lost_ids(log, self.whole_state(log).await?).await.map(drop);
         } else if settings.durability != Durability::Fsync || settings.is_tiered() {
             return Err(not_adoptable(
                 "the log _schemas must have pyralog.durability=fsync, and must not be tiered",

@@ -48,6 +48,8 @@ impl CounterNumber {
     pub const FENCING_TOKENS: CounterNumber = CounterNumber(11);
     /// The cluster's time in milliseconds since 1970. Its bound is that of strict timestamps. A restore sets its floor.
     pub const TIME: CounterNumber = CounterNumber(13);
+    /// No counter. Its floor is the one that a restore from a bucket gave to `EPOCHS`.
+    pub const EPOCHS_AT_BUCKET_RESTORE: CounterNumber = CounterNumber(15);
     /// The cluster's own counters that must repeat no value after a restore.
     pub const UNIQUE: [CounterNumber; 4] = [
         CounterNumber::EPOCHS,

@@ -170,6 +170,11 @@ impl RegistryState {
         self.last_skipped_id > 0 && self.last_skipped_id == self.last_id()
     }
 
+    /// The restore that the record of the last skip names, or 0.
+    pub fn restore_at_last_skip(&self) -> u64 {
+        self.restore_at_last_skip
+    }
+
     /// The greatest id that is used or skipped.
     pub fn last_id(&self) -> i32 {
         self.by_id.last_key_value().map_or(0, |(id, _)| *id).max(self.last_skipped_id)

@@ -96,10 +96,15 @@ impl RegistryRecord {
         of_subject("MODE", subject, mode.map(|mode| json!({"mode": mode})))
     }
 
-    /// No id up to this one is given out. Other registries ignore the record.
-    pub fn skipped_ids(last: i32) -> RegistryRecord {
+    /// No id up to this one is given out. Other registries ignore the record. `restore` names the cluster's last
+    /// restore, and is 0 without one.
+    pub fn skipped_ids(last: i32, restore: u64) -> RegistryRecord {
         let key = r#"{"keytype":"NOOP","magic":0}"#.to_owned();
-        RegistryRecord { key, value: Some(json!({"lastSkippedId": last}).to_string()) }
+        let mut value = json!({"lastSkippedId": last});
+        if restore > 0 {
+            value["restore"] = restore.into();
+        }
+        RegistryRecord { key, value: Some(value.to_string()) }
     }
 }
 

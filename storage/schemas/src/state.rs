@@ -58,6 +58,7 @@ pub struct RegistryState {
     /// The first record that was not understood.
     pub(crate) unreadable: Option<String>,
     pub(crate) last_skipped_id: i32,
+    pub(crate) restore_at_last_skip: u64,
     /// The number of schemas before the last skip. Only these can be from another registry, with other GUIDs.
     pub(crate) adopted: usize,
     bytes: usize,
@@ -180,6 +181,8 @@ impl RegistryState {
                 if let Some(last) = number("lastSkippedId") {
                     self.mark_skipped(last);
                     self.adopted = self.schemas.len();
+                    self.restore_at_last_skip =
+                        value.as_ref().and_then(|it| it["restore"].as_u64()).unwrap_or(0);
                 }
             }
             ("DELETE_SUBJECT" | "CLEAR_SUBJECT" | "CONTEXT", _) => {}

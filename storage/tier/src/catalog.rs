@@ -121,7 +121,10 @@ impl BackupCatalog {
         let current_ms = written_ms.saturating_add((age_ms - CLOCK_ERROR_MS).max(0));
         let time_ms = u64::try_from(current_ms.max(known_ms)).unwrap_or(0);
         let floors = self.internal_counters.iter().map(|it| (it.0, floor_after_restore(it.1)));
-        floors.chain([(CounterNumber::TIME, time_ms.max(self.timestamp_bound_ms))]).collect()
+        let epochs = floors.clone().find(|it| it.0 == CounterNumber::EPOCHS);
+        let epochs = epochs.map(|(_, floor)| (CounterNumber::EPOCHS_AT_BUCKET_RESTORE, floor));
+        let time = (CounterNumber::TIME, time_ms.max(self.timestamp_bound_ms));
+        floors.chain(epochs).chain([time]).collect()
     }
 
     /// Drops the deleted logs that can no longer be restored.

@@ -29,6 +29,7 @@ SCENARIOS: Scenarios = {
     "mirrored": owners.a_promoted_mirror_keeps_its_ids,
     "restored": faults.a_restore_reuses_no_id,
     "rollbacks": losses.each_rollback_skips_further,
+    "archives": losses.archives_need_a_confirmation_also_with_a_bucket,
     "emptied": losses.an_emptied_log_skips_at_any_leader,
     "deleted": losses.a_deleted_log_retires_all_ids,
     "retired": losses.retired_ids_come_with_a_restored_log,

@@ -10,6 +10,7 @@ from scenario.site import Site
 from tiering.cluster import Cluster
 from tiering.log import Log
 from tiering.servers.folder import Folder
+from tiering.servers.s3 import S3
 from tiering.servers.store import PREFIX
 
 from .owners import store
@@ -49,7 +50,9 @@ def roll_back(cluster: Cluster, nodes: list[Node]) -> None:
 def register_after_confirmation(cluster: Cluster, schema: str) -> int:
     refusal = ask(cluster, "POST", "/subjects/s/versions", {"schema": schema})
     assert "pyralog schema adopt" in refusal.get("message", ""), refusal
+    assert "pyralog schema adopt" in str(cluster.get("/v1/cluster")["warnings"])
     cluster.run("schema", "adopt")
+    assert "pyralog schema adopt" not in str(cluster.get("/v1/cluster").get("warnings"))
     return register(cluster, "s", schema)
 
 
@@ -77,6 +80,26 @@ def each_rollback_skips_further(site: Site) -> None:
     roll_back(cluster, nodes)
     equal(register(cluster, "s", record("b")), known)
     assert register_after_confirmation(cluster, record("d")) > lost
+
+    # One confirmation is enough for a restore.
+    archive(cluster, nodes[:-1])
+    lost = register(cluster, "s", record("e"))
+    roll_back(cluster, nodes[:-1])
+    assert register(cluster, "s", record("f")) > lost
+
+
+def archives_need_a_confirmation_also_with_a_bucket(site: Site) -> None:
+    old = Cluster(site, bucket := S3(site.folder))
+    register(old, "s", record("a"))
+    old.run("backup", "now")
+    old.destroy()
+    cluster = Cluster(site, bucket)
+    cluster.run("restore", "--from", old.id)
+    nodes = [*cluster.pyramids.values(), cluster.obelisk]
+    archive(cluster, nodes)
+    lost = register(cluster, "s", record("b"))
+    roll_back(cluster, nodes)
+    assert register_after_confirmation(cluster, record("c")) > lost
 
 
 def an_emptied_log_skips_at_any_leader(site: Site) -> None:

@@ -22,7 +22,10 @@ impl Registry {
     }
 
     fn skip_ids(&mut self, losses: u16, retired: i32, random: u64) {
-        self.append(RegistryRecord::skipped_ids(self.state.end_of_skip(losses, retired, random)));
+        self.append(RegistryRecord::skipped_ids(
+            self.state.end_of_skip(losses, retired, random),
+            0,
+        ));
     }
 
     fn change(&mut self, change: RegistryChange) -> Result<ChangeOutcome, RegistryCode> {
