@@ -98,12 +98,17 @@ impl Registry {
         if self.owner().is_some() {
             return Ok(true);
         }
-        let WriterOrder::Change(change) = order.clone() else {
-            return Err(RegistryCode::NotFound
-                .error("there is no log _schemas; the first schema creates it"));
-        };
-        if self.parse(move || state.plan(&change)).await?.records.is_empty() {
-            return Ok(false);
+        match order.clone() {
+            WriterOrder::Change(change) => {
+                if self.parse(move || state.plan(&change)).await?.records.is_empty() {
+                    return Ok(false);
+                }
+            }
+            WriterOrder::Adopt if self.awaits_confirmation(&state) => {}
+            WriterOrder::Adopt | WriterOrder::Release => {
+                return Err(RegistryCode::NotFound
+                    .error("there is no log _schemas; the first schema creates it"));
+            }
         }
         self.shen.view().directory().check_not_mirrored(&name)?;
         // A node that has just started may not have announced its level yet.

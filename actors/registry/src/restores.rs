@@ -4,8 +4,8 @@ use crate::registry::Registry;
 use pyralog_model::CounterNumber;
 use pyralog_schemas::RegistryState;
 
-pub(crate) const UNCONFIRMED_RESTORE: &str = "this cluster was restored, and cannot know the schema ids of another restore \
-    of the same backup. Restart the clients that have used such a restore, and then run `pyralog schema adopt`";
+pub(crate) const UNCONFIRMED_RESTORE: &str = "this cluster was restored, and cannot know all schema ids that were given out \
+    after its backup. Restart the clients that have run since then, and run `pyralog schema adopt`";
 
 impl Registry {
     /// A number that grows with each restore of the cluster, from a bucket or from archives. It is 0 without one.

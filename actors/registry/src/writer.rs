@@ -1,6 +1,6 @@
 //! The only writer of the log `_schemas`.
 //!
-//! It keeps no state. For each order it takes the leadership, waits until no append is undecided, and reads the log to its
+//! For each order it takes the leadership, waits until no append is undecided, and reads the log to its
 //! end. Its append is stored only under that leadership. So each change is decided with all that was committed before it.
 
 use crate::orders::{OrderResult, QueuedOrder, WriterOrder, schemas_log};
@@ -31,6 +31,8 @@ pub(crate) struct WriterJob {
     registry: Arc<Registry>,
     queue: OwnedMutexGuard<mpsc::Receiver<QueuedOrder>>,
     next: Option<QueuedOrder>,
+    /// The end of the last prepared skip. A repeated attempt uses it again, because a claim is never freed.
+    prepared_skip: Option<i32>,
 }
 
 impl PeriodicJob for WriterJob {
@@ -56,10 +58,11 @@ impl PeriodicJob for WriterJob {
 
 impl WriterJob {
     pub(crate) async fn new(registry: Arc<Registry>) -> WriterJob {
-        WriterJob { queue: Arc::clone(&registry.queue).lock_owned().await, registry, next: None }
+        let queue = Arc::clone(&registry.queue).lock_owned().await;
+        WriterJob { registry, queue, next: None, prepared_skip: None }
     }
 
-    async fn carry_out(&self, order: WriterOrder) -> OrderResult {
+    async fn carry_out(&mut self, order: WriterOrder) -> OrderResult {
         let log = self
             .registry
             .log()
@@ -74,14 +77,17 @@ impl WriterJob {
         Ok(ChangeOutcome::default())
     }
 
-    async fn change(&self, log: &LedPartition, change: RegistryChange) -> OrderResult {
+    async fn change(&mut self, log: &LedPartition, change: RegistryChange) -> OrderResult {
         self.registry.check_is_owned()?;
         let state = match ClusterBug::RegistryWriterIsUnfenced.is_planted() {
             true => self.registry.known(),
             false => {
                 let state = self.whole_state(log).await?;
                 if self.registry.awaits_confirmation(&state) {
-                    return Err(RegistryCode::NotPermitted.error(UNCONFIRMED_RESTORE));
+                    // A known schema needs no new id.
+                    let plan = off_thread(move || state.plan(&change)).await?;
+                    let outcome = plan.records.is_empty().then_some(plan.outcome);
+                    return outcome.ok_or(RegistryCode::NotPermitted.error(UNCONFIRMED_RESTORE));
                 }
                 self.skip_lost_ids(log, state).await?
             }
@@ -99,7 +105,7 @@ impl WriterJob {
 
     /// Values and running producers may have ids that the log has lost. These ids must never get other schemas.
     async fn skip_lost_ids(
-        &self,
+        &mut self,
         log: &LedPartition,
         state: Arc<RegistryState>,
     ) -> Result<Arc<RegistryState>, RegistryError> {
@@ -121,7 +127,7 @@ impl WriterJob {
     }
 
     async fn prepare_skip(
-        &self,
+        &mut self,
         state: &RegistryState,
         losses: u32,
         retired: i32,
@@ -133,7 +139,12 @@ impl WriterJob {
             clock.wall().0,
             clock.monotonic().0,
         ));
-        let last = self.claim_ids_after(state.end_of_skip(losses as u16, retired, random)).await?;
+        let end = |random| state.end_of_skip(losses as u16, retired, random);
+        let last = match self.prepared_skip.filter(|it| *it >= end(0)) {
+            Some(prepared) => prepared,
+            None => self.claim_ids_after(end(random)).await?,
+        };
+        self.prepared_skip = Some(last);
         Ok(RegistryRecord::skipped_ids(last, self.registry.last_restore()))
     }
 
@@ -188,12 +199,14 @@ impl WriterJob {
     }
 
     /// Closes the log to clients, checks all that they have written, and then takes the log or gives it back.
-    async fn adopt(&self, log: &LedPartition) -> Result<(), RegistryError> {
-        let (view, admin) = (self.registry.shen.view(), self.registry.shen.admin());
+    async fn adopt(&mut self, log: &LedPartition) -> Result<(), RegistryError> {
+        let shen = self.registry.shen.clone();
+        let (view, admin) = (shen.view(), shen.admin());
         view.directory().check_not_mirrored(&schemas_log())?;
         let settings = view.log_by_number(log.id().log)?.settings.clone();
         if settings.registry_owner() == RegistryOwner::Pyralog {
-            return self.skip_lost_ids(log, self.whole_state(log).await?).await.map(drop);
+            let state = self.whole_state(log).await?;
+            return self.skip_lost_ids(log, state).await.map(drop);
         } else if settings.durability != Durability::Fsync || settings.is_tiered() {
             return Err(not_adoptable(
                 "the log _schemas must have pyralog.durability=fsync, and must not be tiered",

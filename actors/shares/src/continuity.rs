@@ -2,7 +2,7 @@
 
 use crate::shares::Shares;
 use pyralog_model::{ApiError, Durability, LeaderEpoch, LogNumber, PartitionId};
-use pyralog_shen::Watermarks;
+use pyralog_shen::{Watermarks, is_epoch_gap};
 
 /// Why an evicted queue does not run in a restored log.
 pub(crate) const EVICTED: &str = "the group does not know which records are finished, because share_memory was full while \
@@ -48,18 +48,18 @@ impl Shares {
         }
     }
 
-    /// A log in memory skips offsets after a crash. Nobody knows then which of the removed offsets had records.
-    pub(crate) fn may_have_skipped_offsets(
+    /// True if a log in memory may have lost records of a stored queue, in an unknown number. Such a log skips offsets
+    /// after a crash, and begins again after a restore.
+    pub(crate) fn has_unknown_loss(
         &self,
         id: PartitionId,
-        since: LeaderEpoch,
+        (log, epoch, next): (LogNumber, LeaderEpoch, u64),
         now: &Watermarks,
     ) -> bool {
-        since != now.epoch
-            && self
-                .shen
-                .view()
-                .log_by_number(id.log)
-                .is_ok_and(|it| it.settings.durability == Durability::Memory)
+        let may_have_skipped = epoch != now.epoch && now.log_start.0 > next;
+        let was_restored = log == id.log && is_epoch_gap(epoch, now.epoch);
+        let entry = self.shen.view().log_by_number(id.log);
+        (may_have_skipped || was_restored)
+            && entry.is_ok_and(|it| it.settings.durability == Durability::Memory)
     }
 }

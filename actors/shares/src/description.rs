@@ -24,8 +24,10 @@ const AGE_READS_MAX: usize = 8;
 const EPOCH_LOOKUPS_MAX: usize = 64;
 /// How long the status mentions dropped and expired records.
 const LOSS_WARNING_MS: i64 = 24 * 3_600_000;
-const UNKNOWN_LOSS: &str = "the log is in memory, and may have lost unread records when its leader changed or restarted; \
-    `expired` omits them. Keep jobs that must not be lost in a log with pyralog.durability=fsync";
+const UNCHECKED: &str = "the share groups are not checked, because a partition of __share_group_state has not answered in time";
+const PROBLEM_KINDS: usize = 4;
+const UNKNOWN_LOSS: &str = "the log is in memory, and may have lost unfinished records that `expired` omits; \
+    keep jobs that must not be lost in a log with pyralog.durability=fsync";
 
 /// A partition, with what only this module needs.
 struct DescribedQueue {
@@ -33,6 +35,8 @@ struct DescribedQueue {
     id: PartitionId,
     first_due: u64,
     has_recent_loss: bool,
+    /// One for each kind, the worst first.
+    problems: [Option<String>; PROBLEM_KINDS],
 }
 
 impl Shares {
@@ -76,10 +80,10 @@ impl Shares {
         self.describe(reports.unwrap_or_default(), false).await
     }
 
-    /// What the status of the cluster must mention. It names a shard without a leader by itself.
+    /// What the status of the cluster must mention.
     pub async fn warnings(&self) -> Vec<String> {
         let Ok(Ok(reports)) = timeout(WARNINGS_TIMEOUT, self.list(false, true)).await else {
-            return Vec::new();
+            return Vec::from_iter(self.log.shards().map(|_| UNCHECKED.to_owned()));
         };
         let mut warnings = Vec::new();
         for (report, queues) in reports.iter().zip(self.describe_queues(&reports).await) {
@@ -98,9 +102,12 @@ impl Shares {
                     "share group '{name}' had not finished offsets that their logs have removed: {expired}; add workers, or keep the records longer"
                 ));
             }
-            let mut problems =
-                queues.iter().filter_map(|it| Some((&it.shown, it.shown.problem.as_ref()?)));
-            if let Some((SharePartition { log, partition, .. }, problem)) = problems.next() {
+            for kind in 0..PROBLEM_KINDS {
+                let mut problems =
+                    queues.iter().filter_map(|it| Some((&it.shown, it.problems[kind].as_ref()?)));
+                let Some((SharePartition { log, partition, .. }, problem)) = problems.next() else {
+                    continue;
+                };
                 let others = Some(problems.count())
                     .filter(|it| *it > 0)
                     .map_or(String::new(), |it| format!(" and {it} more"));
@@ -270,9 +277,9 @@ impl Shares {
         let (QueueReport { counts, next, .. }, log_start) =
             (stored.clone(), ends.map_or(0, |it| it.log_start.0));
         let unread = ends.map(|it| it.high.0.saturating_sub(next.max(log_start)));
-        let may_have_skipped =
-            ends.is_some_and(|it| self.may_have_skipped_offsets(id, stored.epoch, it));
-        let removed = if may_have_skipped { 0 } else { log_start.saturating_sub(next) };
+        let position = (stored.log_number, stored.epoch, next);
+        let has_unknown_loss = ends.is_some_and(|it| self.has_unknown_loss(id, position, it));
+        let removed = if has_unknown_loss { 0 } else { log_start.saturating_sub(next) };
         let is_recent = |time_ms: i64| self.clock.wall().0 - time_ms < LOSS_WARNING_MS;
         let has_recent_loss = removed > 0 || is_recent(counts.last_loss_ms);
         let forgotten = is_recent(counts.last_forgotten_ms).then(|| {
@@ -281,9 +288,13 @@ impl Shares {
                 counts.forgotten
             )
         });
-        let has_unknown_loss =
-            may_have_skipped && log_start > next || is_recent(counts.last_unknown_loss_ms);
-        let loss = forgotten.or(has_unknown_loss.then(|| UNKNOWN_LOSS.to_owned()));
+        let unknown = has_unknown_loss || is_recent(counts.last_unknown_loss_ms);
+        let problems = [
+            stored.is_evicted.then(|| EVICTED.to_owned()),
+            live.problem.filter(|_| !stored.is_evicted),
+            forgotten,
+            unknown.then(|| UNKNOWN_LOSS.to_owned()),
+        ];
         let shown = SharePartition {
             log: stored.log,
             partition: id.partition.0,
@@ -298,8 +309,8 @@ impl Shares {
             dropped: counts.dropped,
             expired: counts.expired + removed,
             oldest_age_ms: None,
-            problem: stored.is_evicted.then(|| EVICTED.to_owned()).or(live.problem).or(loss),
+            problem: problems.iter().flatten().next().cloned(),
         };
-        DescribedQueue { shown, id, first_due: stored.first_due, has_recent_loss }
+        DescribedQueue { shown, id, first_due: stored.first_due, has_recent_loss, problems }
     }
 }

@@ -291,10 +291,8 @@ impl Queue {
 
     /// Gives up the unread offsets before the log start. Some may never have had records, so they are not counted.
     pub(crate) fn skip_uncounted(&mut self, now_ms: i64, log_start: u64) {
-        if log_start > self.next {
-            self.counts.last_unknown_loss_ms = now_ms;
-            self.skip_to(log_start);
-        }
+        (self.counts.last_unknown_loss_ms, self.is_changed) = (now_ms, true);
+        self.skip_to(log_start);
     }
 
     fn count_expired(&mut self, now: QueueTime, count: u64) {

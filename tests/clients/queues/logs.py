@@ -140,6 +140,9 @@ def a_queue_goes_on_in_a_tiered_log_and_after_restores(site: Site) -> None:
     old.run("log", "restore", "jobs", "--until", until)
     group.wait_for(waiting=300, delayed=1, dead=1)
     equal([job["offset"] for job in group.work(100)], list(range(200, 300)))
+    Log(old, "memory").create({"pyralog.durability": "memory"}, partitions=1)
+    Group(old, "memory", "memory").create("--log=memory")
+    produce(old, "memory", ["unread"])
     old.run("backup", "now")
     old.destroy()
 
@@ -147,6 +150,7 @@ def a_queue_goes_on_in_a_tiered_log_and_after_restores(site: Site) -> None:
     new.run("restore", "--from", old.id)
     group = Group(new)
     equal(group.counts("waiting", "delayed", "dead"), [200, 1, 1])
+    assert "memory/0: the log is in memory" in warnings(new)
     produce(new, "jobs", ["new"])
     new.run("group", "retry", "g")
     equal([job["offset"] for job in group.work(202)], [0, *range(300, 501)])
@@ -261,6 +265,16 @@ def an_evicted_queue_repeats_no_job(site: Site) -> None:
     )
     cluster.run("log", "restore", "jobs")
     assert "group reset" in problem(), problem()
+    # A problem of another kind must not hide this one.
+    Log(cluster, "a").create({"pyralog.durability": "memory"}, partitions=1)
+    equal(Group(cluster, log="a").take(), [])
+    produce(cluster, "a", ["unread"])
+    cluster.restart()
+    eventually(
+        lambda: warnings(cluster),
+        lambda it: "a/0: the log is in memory" in it and "jobs/0: the group does not know" in it,
+        "both warnings",
+    )
     refusal = cluster.request_once("POST", f"{group.path}/take", {"log": "jobs"})[0]
     assert "group reset" in refusal["error"]["message"], refusal
     assert cluster.run_once("group", "reset", "g", "--log=jobs", "--shift-by=1").returncode == 1

@@ -34,6 +34,7 @@ SCENARIOS: Scenarios = {
     "deleted": losses.a_deleted_log_retires_all_ids,
     "retired": losses.retired_ids_come_with_a_restored_log,
     "two-restores": losses.two_restores_claim_different_ids,
+    "full-disk": losses.a_full_disk_wastes_no_claim,
     "other-source": losses.a_mirror_notices_other_schemas,
     "stale-node": faults.a_node_without_the_log_never_answers_404,
     "kills": partial(faults.kills_give_no_id_twice, 200, 2),

@@ -12,6 +12,7 @@ from tiering.log import Log
 from tiering.servers.folder import Folder
 from tiering.servers.s3 import S3
 from tiering.servers.store import PREFIX
+from transactions.full_disk import ClusterWithDisks, fill
 
 from .owners import store
 from .registry import ask, record, register
@@ -72,7 +73,11 @@ def each_rollback_skips_further(site: Site) -> None:
     archive(cluster, nodes)
     lost = register(cluster, "s", record("a"))
     roll_back(cluster, nodes)
-    known = register_after_confirmation(cluster, record("b"))
+    assert register_after_confirmation(cluster, record("b")) > lost
+    # The operator can also confirm before the first schema.
+    roll_back(cluster, nodes)
+    cluster.run("schema", "adopt")
+    known = register(cluster, "s", record("b"))
     assert known > lost
 
     archive(cluster, nodes)
@@ -99,7 +104,8 @@ def archives_need_a_confirmation_also_with_a_bucket(site: Site) -> None:
     archive(cluster, nodes)
     lost = register(cluster, "s", record("b"))
     roll_back(cluster, nodes)
-    assert register_after_confirmation(cluster, record("c")) > lost
+    assert register_after_confirmation(cluster, record("c")) != lost
+    equal(len([name for name in bucket.names() if "/schema-ids/" in name]), 2)
 
 
 def an_emptied_log_skips_at_any_leader(site: Site) -> None:
@@ -206,3 +212,15 @@ def two_restores_claim_different_ids(site: Site) -> None:
     claims.touch()
     assert "must be claimed in the bucket" in new.run_once("schema", "adopt").stderr
     equal(store(new, "other", 7, record("d")), [])
+
+
+def a_full_disk_wastes_no_claim(site: Site) -> None:
+    cluster = ClusterWithDisks(site, bucket := Folder(site.folder))
+    register(cluster, "s", record("a"))
+    cluster.run("schema", "release")
+    fill(Log(cluster, "large").create({}, partitions=1))
+    # The command repeats its append for some seconds.
+    assert "disk" in cluster.run_once("schema", "adopt").stderr
+    cluster.leave_free("pyramid-1", 1 << 30)
+    cluster.run("schema", "adopt")
+    equal(len([name for name in bucket.names() if "/schema-ids/" in name]), 1)

@@ -86,7 +86,7 @@ impl RunningQueue {
             from = keys.last().filter(|_| keys.len() == KEYS_PER_MESSAGE).map(|(last, _)| last + 1);
             keys.into_iter().for_each(|(offset, parked)| queue.load_parked(offset, parked));
         }
-        if shares.may_have_skipped_offsets(id, state.epoch, &watermarks) {
+        if shares.has_unknown_loss(id, (state.log, state.epoch, state.next), &watermarks) {
             queue.skip_uncounted(shares.clock.wall().0, watermarks.log_start.0);
         }
         if (state.log, state.epoch) != (id.log, watermarks.epoch) {

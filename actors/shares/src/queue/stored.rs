@@ -49,7 +49,7 @@ pub(crate) struct QueueCounts {
     pub(crate) last_forgotten_ms: i64,
     /// When a record was last dropped or expired, in milliseconds since 1970.
     pub(crate) last_loss_ms: i64,
-    /// When the queue last went past unread offsets of a log in memory, without knowing which of them had records.
+    /// When the queue last found that its log in memory may have lost records, in an unknown number.
     pub(crate) last_unknown_loss_ms: i64,
 }
 

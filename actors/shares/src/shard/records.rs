@@ -100,3 +100,8 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
         ApiError::new(ErrorCode::StorageCorrupt, message)
     })
 }
+
+/// Decodes a value that ends with a `QueueState`. Its last field may be missing, and is 0 then.
+pub(super) fn decode_queue<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
+    decode(&[bytes, &[0]].concat())
+}

@@ -2,7 +2,7 @@
 
 use super::earlier;
 use super::queues::LogQueues;
-use super::records::{StateKey, StoredShareGroup, decode};
+use super::records::{StateKey, StoredShareGroup, decode, decode_queue};
 use super::state::{ShardState, ShareGroup};
 use crate::queue::QueueTime;
 use pyralog_model::ApiError;
@@ -26,14 +26,14 @@ impl ShardReplay {
             (StateKey::Queue(name, log, partition), value) => {
                 let queues = self.queues.entry((name, log)).or_default();
                 match value {
-                    Some(value) => queues.insert(partition, decode(value)?),
+                    Some(value) => queues.insert(partition, decode_queue(value)?),
                     None => queues.remove(&partition),
                 };
             }
             (StateKey::EarlierQueue(name, log, partition, generation), value) => {
                 let key = (name, log, partition, generation);
                 match value {
-                    Some(value) => self.state.earlier.insert(key, decode(value)?),
+                    Some(value) => self.state.earlier.insert(key, decode_queue(value)?),
                     None => self.state.earlier.remove(&key),
                 };
             }

@@ -273,6 +273,26 @@ fn a_reset_keeps_only_the_queues_of_other_logs() {
 }
 
 #[test]
+fn a_crash_in_a_reset_leaves_the_old_queue_or_the_new_start() {
+    let mut outcomes = Vec::new();
+    for kept in 0..=4 {
+        let mut shard = TestShard::new();
+        shard.queue(QueueRequest::Load { writer: 1, log: LogNumber(9) }).unwrap();
+        shard.write(1, 1, 10).unwrap();
+        let start = QueueState { log: LogNumber(10), next: 5, ..Default::default() };
+        let before = shard.log.len();
+        shard.ask(reset(&[LogNumber(9)], vec![(0, start)])).unwrap();
+        shard.fail_over(before + kept);
+        shard.state.sweep();
+        // A restored log continues in the queue of the newest log.
+        let queue = shard.report().queues.into_iter().max_by_key(|it| it.log_number).unwrap();
+        outcomes.push((queue.next, queue.delayed));
+    }
+    outcomes.dedup();
+    assert_eq!(outcomes, [(11, 1), (5, 0)]);
+}
+
+#[test]
 fn a_report_omits_the_offsets_that_a_log_has_lost() {
     let mut shard = TestShard::with_earlier_queue();
     let counts = [1, 2, 10, 11].map(|end| {
@@ -359,6 +379,17 @@ fn the_records_of_version_1_are_read_and_written() {
     shard.ask(GroupRequest::Configure { changes, author, validate_only: false }).unwrap();
     shard.queue(QueueRequest::Load { writer: 1, log: LogNumber(9) }).unwrap();
     shard.write(1, 1, 10).unwrap();
+    let mut short = TestShard::default();
+    for line in include_str!("../../fixtures/v1-short.records").lines() {
+        let bytes = |hex: &str| {
+            let pairs = (0..hex.len()).step_by(2).map(|at| &hex[at..at + 2]);
+            Vec::from_iter(pairs.map(|it| u8::from_str_radix(it, 16).unwrap()))
+        };
+        let (key, value) = line.split_once(':').unwrap();
+        short.log.push(StateRecord { key: bytes(key), value: Some(bytes(value)) });
+    }
+    short.fail_over(usize::MAX);
+    assert_eq!(short.report(), shard.report());
     let hex = |bytes: &[u8]| String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
     for (mut shard, fixture) in [
         (shard, include_str!("../../fixtures/v1.records")),
