@@ -29,6 +29,7 @@ mod uploader;
 mod uploads;
 
 mod backoff;
+mod epoch_floors;
 mod group_state;
 mod log_points;
 mod verify;

@@ -138,7 +138,7 @@ impl Backups {
         self.all_records().partitions(ids).await.into_iter().collect()
     }
 
-    fn all_records(&self) -> Records {
+    pub(crate) fn all_records(&self) -> Records {
         self.shen.for_all_nodes().records().with_isolation(Isolation::ReadUncommitted)
     }
 }

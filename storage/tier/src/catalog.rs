@@ -46,7 +46,7 @@ pub struct BackupCatalog {
     /// No strict timestamp is later. It is not among the counters, because earlier releases add 2³² to each of those.
     pub timestamp_bound_ms: u64,
     /// The highest placement generation of each log. A restore and a recovery raise it to their first epoch, which no
-    /// manifest names until the next upload.
+    /// manifest names until the next upload. It is replaced by the epoch of a partition without uploads that is far higher.
     pub epoch_floors: BTreeMap<LogNumber, LeaderEpoch>,
     /// The commits of groups that followed lost records. Without a restore point, the backup may still have them.
     pub lost_commits: LostCommits,
@@ -87,10 +87,10 @@ impl BackupCatalog {
         let mut epoch_floors = self.epoch_floors.clone();
         epoch_floors.extend(logs.iter().filter_map(|log| {
             let placements = log.partition_ids().filter_map(|id| directory.placement(id));
-            Some((
-                log.number,
-                LeaderEpoch(placements.map(|it| it.generation).max()?.try_into().ok()?),
-            ))
+            let generation =
+                LeaderEpoch(placements.map(|it| it.generation).max()?.try_into().ok()?);
+            let known = self.epoch_floors.get(&log.number).copied().unwrap_or_default();
+            Some((log.number, generation.max(known)))
         }));
         BackupCatalog {
             manifests,

@@ -194,6 +194,36 @@ def new_records_at_lost_offsets_are_offered(site: Site) -> None:
     equal(values(groups[2].take(wait_ms=20_000)), ["x", "y", "z"])
 
 
+def a_log_without_uploads_is_restored_above_its_epochs(site: Site) -> None:
+    """The nodes give new logs the high epochs of a restored and deleted one."""
+    old = Cluster(site, store := Folder(site.folder), pyramids=2)
+    deleted = Log(old, "deleted").create(BACKED_UP, partitions=2, replication_factor=1)
+    old.run("backup", "now")
+    for _ in range(2):
+        deleted.delete()
+        old.run("log", "restore", "deleted")
+    deleted.delete()
+    names = {"a": {"pyralog.durability": "page-cache"}, "b": {"remote.log.copy.disable": "true"}}
+    for name, settings in names.items():
+        Log(old, name).create(settings, partitions=1, replication_factor=1)
+        produce(old, name, "12")
+        Group(old, name, name).create().work(2)
+    epochs = {name: Log(old, name).partitions()[0]["epoch"] for name in names}
+    assert min(epochs.values()) > 100_000, epochs
+    equal({Log(old, name).leader() for name in names}, set(old.pyramids))
+    old.run("backup", "now")
+    old.destroy()
+
+    new = Cluster(site, store, pyramids=2)
+    new.run("restore", "--from", old.id)
+    for name in names:
+        produce(new, name, "xyz")
+        assert Log(new, name).partitions()[0]["epoch"] >= epochs[name] + 50_000, name
+        group = Group(new, name, name)
+        group.wait_for(waiting=3)
+        equal(values(group.work(3)), ["x", "y", "z"])
+
+
 def a_node_that_has_missed_a_restore_takes_no_queue(site: Site) -> None:
     cluster = Cluster(site, Folder(site.folder), pyramids=3)
     log = Log(cluster, "jobs").create(BACKED_UP, partitions=1, replication_factor=1)
