@@ -8,6 +8,11 @@ use pyralog_shen::{Watermarks, is_epoch_gap};
 pub(crate) const EVICTED: &str = "the group does not know which records are finished, because share_memory was full while \
     the log was deleted; choose a new start with `pyralog group reset --partition N`";
 
+/// A recovery or a restore skips epochs. A restore from a catalog that lacks the last epoch can also lower it.
+pub(crate) fn may_have_gone_back(stored: LeaderEpoch, now: LeaderEpoch) -> bool {
+    now < stored || is_epoch_gap(stored, now)
+}
+
 impl Shares {
     /// True if a partition belongs to this log, or a restore has given it records of this log.
     pub(crate) fn continues(&self, id: PartitionId, log: LogNumber) -> bool {
@@ -57,7 +62,7 @@ impl Shares {
         now: &Watermarks,
     ) -> bool {
         let may_have_skipped = epoch != now.epoch && now.log_start.0 > next;
-        let was_restored = log == id.log && is_epoch_gap(epoch, now.epoch);
+        let was_restored = log == id.log && may_have_gone_back(epoch, now.epoch);
         let entry = self.shen.view().log_by_number(id.log);
         (may_have_skipped || was_restored)
             && entry.is_ok_and(|it| it.settings.durability == Durability::Memory)

@@ -1,6 +1,6 @@
 //! Describes share groups, from their stored states, the ends of their logs, and their running queues.
 
-use crate::continuity::EVICTED;
+use crate::continuity::{EVICTED, may_have_gone_back};
 use crate::leaders::{LeaderReply, LeaderRequest};
 use crate::partition::{LiveQueue, QueueKey};
 use crate::shard::requests::{
@@ -10,7 +10,7 @@ use crate::shares::{Shares, unexpected_reply};
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_api::{ShareGroupDetails, SharePartition};
 use pyralog_model::{ApiError, Offset, PartitionId};
-use pyralog_shen::{Watermarks, is_epoch_gap};
+use pyralog_shen::Watermarks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -201,7 +201,7 @@ impl Shares {
         let deadline = Instant::now() + LOOKUP_TIMEOUT;
         let older = all.iter_mut().flatten().filter(|(key, it)| {
             let may_have_lost = |ends: &Watermarks| {
-                key.id.log != it.log_number || is_epoch_gap(it.epoch, ends.epoch)
+                key.id.log != it.log_number || may_have_gone_back(it.epoch, ends.epoch)
             };
             it.next > 0 && ends.get(&key.id).is_some_and(may_have_lost)
         });
