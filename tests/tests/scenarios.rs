@@ -84,7 +84,7 @@ scenarios! { mirroring
 
 scenarios! { queues
     "needs namespaces": commands, scheduled, limits, kinds_of_logs, restored, rolled_back, secure,
-        no_uploads, dead_memory, small_client, lost_shard, paused_node, stale_node, evicted, kills;
+        no_uploads, after_rollback, dead_memory, small_client, lost_shard, paused_node, stale_node, evicted, kills;
     "soak: needs namespaces": many_kills, slow_restore;
 }
 

@@ -187,7 +187,7 @@ impl Backups {
                 &self.pharaoh.counter_bounds(counters_end).await?,
                 now_ms,
             );
-            self.raise_epoch_floors(&directory, &mut next).await;
+            self.add_high_epochs(&directory, &mut next).await;
             self.set_deletion_times(&mut next, now_ms).await;
             next.remove_deleted(|log| is_expired(log) && !is_restore_source(&directory, log));
             if next == newest && conflicts == CatalogConflicts::Refuse {

@@ -29,8 +29,8 @@ mod uploader;
 mod uploads;
 
 mod backoff;
-mod epoch_floors;
 mod group_state;
+mod high_epochs;
 mod log_points;
 mod verify;
 mod workers;

@@ -31,7 +31,7 @@ pub(crate) struct WriterJob {
     registry: Arc<Registry>,
     queue: OwnedMutexGuard<mpsc::Receiver<QueuedOrder>>,
     next: Option<QueuedOrder>,
-    /// The end of the last prepared skip. A repeated attempt uses it again, because a claim is never freed.
+    /// The end of a skip whose append has failed. A repeated attempt uses it again, because a claim is never freed.
     prepared_skip: Option<i32>,
 }
 
@@ -92,6 +92,7 @@ impl WriterJob {
                 self.skip_lost_ids(log, state).await?
             }
         };
+        self.prepared_skip = None;
         let (last, has_just_skipped) = (state.last_id(), state.has_just_skipped());
         let plan = off_thread(move || state.plan(&change)).await?;
         // After a loss, only the Obelisks know of a skip or of a high imported id.
@@ -123,6 +124,7 @@ impl WriterJob {
         }
         let skip = self.prepare_skip(&state, losses.max(1), retired).await?;
         self.append(log, &[skip]).await?;
+        self.prepared_skip = None;
         self.whole_state(log).await
     }
 
@@ -229,6 +231,7 @@ impl WriterJob {
             admin.set_registry_owner(log.id().log, RegistryOwner::Clients).await?;
         }
         self.append(log, &[skip?]).await?;
+        self.prepared_skip = None;
         view.retire_schema_ids(self.whole_state(log).await?.last_id()).await?;
         Ok(admin.set_registry_owner(log.id().log, RegistryOwner::Pyralog).await?)
     }

@@ -24,7 +24,7 @@ const AGE_READS_MAX: usize = 8;
 const EPOCH_LOOKUPS_MAX: usize = 64;
 /// How long the status mentions dropped and expired records.
 const LOSS_WARNING_MS: i64 = 24 * 3_600_000;
-const UNCHECKED: &str = "the share groups are not checked, because a partition of __share_group_state has not answered in time";
+const UNCHECKED: &str = "the share groups are not checked, because a partition of __share_group_state cannot be read now";
 const PROBLEM_KINDS: usize = 4;
 const UNKNOWN_LOSS: &str = "the log is in memory, and may have lost unfinished records that `expired` omits; \
     keep jobs that must not be lost in a log with pyralog.durability=fsync";

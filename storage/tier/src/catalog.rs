@@ -46,7 +46,7 @@ pub struct BackupCatalog {
     /// No strict timestamp is later. It is not among the counters, because earlier releases add 2³² to each of those.
     pub timestamp_bound_ms: u64,
     /// The highest placement generation of each log. A restore and a recovery raise it to their first epoch, which no
-    /// manifest names until the next upload. It is replaced by the epoch of a partition without uploads that is far higher.
+    /// manifest names until the next upload.
     pub epoch_floors: BTreeMap<LogNumber, LeaderEpoch>,
     /// The commits of groups that followed lost records. Without a restore point, the backup may still have them.
     pub lost_commits: LostCommits,
@@ -54,6 +54,8 @@ pub struct BackupCatalog {
     pub revocations: Revocations,
     /// The mirrors and their logs.
     pub mirrors: MirrorTable,
+    /// For some logs, a leader epoch that is far above their entry in `epoch_floors`.
+    pub high_epochs: BTreeMap<LogNumber, LeaderEpoch>,
 }
 
 /// A log that can still be restored.
@@ -87,14 +89,15 @@ impl BackupCatalog {
         let mut epoch_floors = self.epoch_floors.clone();
         epoch_floors.extend(logs.iter().filter_map(|log| {
             let placements = log.partition_ids().filter_map(|id| directory.placement(id));
-            let generation =
-                LeaderEpoch(placements.map(|it| it.generation).max()?.try_into().ok()?);
-            let known = self.epoch_floors.get(&log.number).copied().unwrap_or_default();
-            Some((log.number, generation.max(known)))
+            Some((
+                log.number,
+                LeaderEpoch(placements.map(|it| it.generation).max()?.try_into().ok()?),
+            ))
         }));
         BackupCatalog {
             manifests,
             epoch_floors,
+            high_epochs: self.high_epochs.clone(),
             access: Some(&**directory.access()).filter(|it| it.is_used()).cloned(),
             origins: directory.log_origins().clone(),
             lost_commits: directory.lost_commits().clone(),
@@ -132,6 +135,12 @@ impl BackupCatalog {
         self.deleted.retain(|log| !is_expired(log.entry.number));
         self.manifests.retain(|id, _| !is_expired(id.log));
         self.epoch_floors.retain(|log, _| !is_expired(*log));
+        self.high_epochs.retain(|log, _| !is_expired(*log));
+    }
+
+    /// The highest leader epoch of a log that this catalog knows. Elections may have followed.
+    pub fn known_epoch(&self, log: LogNumber) -> LeaderEpoch {
+        self.epoch_floors.get(&log).max(self.high_epochs.get(&log)).copied().unwrap_or_default()
     }
 
     /// True if the log had been deleted when this catalog was written.
@@ -168,8 +177,8 @@ impl BucketDocument for BackupCatalog {
     }
 
     fn decode_fields(body: &[u8]) -> Result<BackupCatalog, TierFormatError> {
-        // The zeros are empty values for the last nine fields, if a catalog lacks them. Otherwise they are ignored.
-        from_postcard(&[body, &[0; 10]].concat())
+        // The zeros are empty values for the last ten fields, if a catalog lacks them. Otherwise they are ignored.
+        from_postcard(&[body, &[0; 11]].concat())
     }
 
     fn is_consistent(&self) -> bool {

@@ -272,3 +272,15 @@ fn a_stored_catalog_has_the_epoch_of_a_restore() {
     assert!(stored.origins.contains_key(&restored));
     assert_eq!(stored.epoch_floors[&restored].0 / 100_000, 1);
 }
+
+/// Its only Pyramid was started with `--restored`.
+#[test]
+fn a_stored_catalog_has_the_epoch_of_a_rollback() {
+    let bytes = include_bytes!("../fixtures/v1-high-epochs.catalog");
+    let stored = BackupCatalog::decode(bytes, 11).unwrap();
+    let log = stored.find_log("jobs", None, false).unwrap().number;
+    assert_eq!(
+        [stored.epoch_floors[&log], stored.known_epoch(log)].map(|it| it.0 / 100_000),
+        [0, 1]
+    );
+}

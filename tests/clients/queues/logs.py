@@ -10,7 +10,7 @@ from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from scenario.checks import equal, eventually
 from scenario.site import Site
-from schemas.losses import copy
+from schemas.losses import archive, copy, roll_back
 from tiering.cluster import Cluster
 from tiering.log import BACKED_UP, TIERED, Log
 from tiering.servers.folder import Folder
@@ -222,6 +222,32 @@ def a_log_without_uploads_is_restored_above_its_epochs(site: Site) -> None:
         group = Group(new, name, name)
         group.wait_for(waiting=3)
         equal(values(group.work(3)), ["x", "y", "z"])
+
+
+def a_restore_follows_a_rollback(site: Site) -> None:
+    old = Cluster(site, store := Folder(site.folder))
+    nodes = [*old.pyramids.values(), old.obelisk]
+    Log(old, "jobs").create({}, partitions=1)
+    produce(old, "jobs", "abc")
+    old.run("backup", "now")
+    archive(old, nodes)
+    old.run("log", "restore", "jobs", "--as", "forgotten")
+    old.run("backup", "now")
+    forgotten = Log(old, "forgotten").number
+    roll_back(old, nodes)
+    old.run("backup", "reset", "--accept-data-loss")
+    # This log has a high epoch, and the bucket has another log under its number.
+    new_log = Log(old, "new").create({"pyralog.durability": "page-cache"}, partitions=1)
+    equal(new_log.number, forgotten)
+    # The queue stores an epoch that no record has.
+    equal(values(Group(old).create().work(2)), ["a", "b"])
+    old.run("backup", "now")
+    old.destroy()
+
+    new = Cluster(site, store)
+    new.run("restore", "--from", old.id)
+    equal(Log(new, "new").read(), [])
+    equal(values(Group(new).take(wait_ms=20_000)), ["c"])
 
 
 def a_node_that_has_missed_a_restore_takes_no_queue(site: Site) -> None:

@@ -105,7 +105,7 @@ def archives_need_a_confirmation_also_with_a_bucket(site: Site) -> None:
     lost = register(cluster, "s", record("b"))
     roll_back(cluster, nodes)
     assert register_after_confirmation(cluster, record("c")) != lost
-    equal(len([name for name in bucket.names() if "/schema-ids/" in name]), 2)
+    equal(len(cluster.objects(f"{PREFIX}/schema-ids/")), 2)
 
 
 def an_emptied_log_skips_at_any_leader(site: Site) -> None:
@@ -215,12 +215,13 @@ def two_restores_claim_different_ids(site: Site) -> None:
 
 
 def a_full_disk_wastes_no_claim(site: Site) -> None:
-    cluster = ClusterWithDisks(site, bucket := Folder(site.folder))
+    cluster = ClusterWithDisks(site, Folder(site.folder))
     register(cluster, "s", record("a"))
     cluster.run("schema", "release")
     fill(Log(cluster, "large").create({}, partitions=1))
     # The command repeats its append for some seconds.
     assert "disk" in cluster.run_once("schema", "adopt").stderr
+    [claim] = cluster.objects(f"{PREFIX}/schema-ids/")
     cluster.leave_free("pyramid-1", 1 << 30)
     cluster.run("schema", "adopt")
-    equal(len([name for name in bucket.names() if "/schema-ids/" in name]), 1)
+    equal(cluster.objects(f"{PREFIX}/schema-ids/"), [claim])

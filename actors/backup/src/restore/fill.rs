@@ -22,7 +22,7 @@ struct ReplicaWriter {
 
 impl PartitionRestore<'_> {
     pub(super) async fn fill(&self, manifest: &TierManifest) -> Result<FilledPartition, ApiError> {
-        let floor = self.catalog.epoch_floors.get(&self.source.log).copied().unwrap_or_default();
+        let floor = self.catalog.known_epoch(self.source.log);
         // The gap tells consumers, triggers and durable actors that records may be lost.
         let filled = FilledPartition {
             end: manifest.end,

@@ -1,4 +1,4 @@
-//! Puts the leader epochs that no manifest names into the catalog.
+//! Puts the leader epochs that a manifest may lack into the catalog.
 //!
 //! A restore must begin far above all earlier epochs, or queues and triggers take new records for the lost ones. A
 //! partition can have a high epoch without an upload: after `--restored`, or from a log that its node has deleted.
@@ -6,7 +6,7 @@
 use crate::backups::Backups;
 use futures::future::join_all;
 use pyralog_directory::Directory;
-use pyralog_model::{LeaderEpoch, LogNumber, PartitionId};
+use pyralog_model::{LeaderEpoch, LogNumber};
 use pyralog_shen::is_epoch_gap;
 use pyralog_tier::BackupCatalog;
 use std::collections::BTreeMap;
@@ -17,26 +17,18 @@ use tokio::time::timeout;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Backups {
-    /// An election raises no floor, so it causes no new catalog.
-    pub(crate) async fn raise_epoch_floors(
-        &self,
-        directory: &Directory,
-        catalog: &mut BackupCatalog,
-    ) {
-        for (log, epoch) in self.epochs_without_uploads(directory).await {
-            let floor = catalog.epoch_floors.get_mut(&log);
-            if let Some(floor) = floor.filter(|floor| is_epoch_gap(**floor, epoch)) {
-                *floor = epoch;
+    /// An election changes nothing, so it causes no new catalog.
+    pub(crate) async fn add_high_epochs(&self, directory: &Directory, catalog: &mut BackupCatalog) {
+        for (log, epoch) in self.leader_epochs(directory).await {
+            if is_epoch_gap(catalog.known_epoch(log), epoch) {
+                catalog.high_epochs.insert(log, epoch);
             }
         }
     }
 
-    async fn epochs_without_uploads(&self, directory: &Directory) -> Vec<(LogNumber, LeaderEpoch)> {
+    async fn leader_epochs(&self, directory: &Directory) -> Vec<(LogNumber, LeaderEpoch)> {
         let logs = directory.logs().filter(|log| directory.log_restore(log.number).is_none());
-        let ids = logs.flat_map(|log| {
-            let has_manifest = |id: &PartitionId| directory.known_manifests().contains_key(id);
-            log.partition_ids().filter(move |id| !log.settings.is_backed_up() || !has_manifest(id))
-        });
+        let ids = logs.flat_map(|log| log.partition_ids());
         let (view, down) = (self.shen.view(), self.shen.view().pyramids_down());
         let (mut epochs, mut by_leader) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
         for (id, copies) in ids.filter_map(|id| Some((id, view.partition_copies(id)?))) {
