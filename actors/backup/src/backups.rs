@@ -6,6 +6,7 @@ use crate::key_renewal::KeyRenewalJob;
 use crate::known_manifests::{KnownManifestsJob, UnknownManifests};
 use crate::options::{TierOptions, UPLOAD_BUFFERS};
 use crate::points::{PointCoordinator, PointHandles, participant_child};
+use crate::restore::QueueStates;
 use crate::restore::TakeOverJob;
 use crate::workers::workers_child;
 use pyralog_behaviour::{ChildSpec, PeriodicJob, SupervisorSpec};
@@ -44,6 +45,8 @@ pub struct BackupArguments {
     pub pharaoh: Pharaoh,
     /// The coordinators, which know the outcome of each transaction.
     pub transactions: Transactions,
+    /// The states of share groups.
+    pub queues: QueueStates,
     /// The partitions and the store.
     pub registry: PartitionRegistry,
     /// The clock.
@@ -60,6 +63,7 @@ pub struct Backups {
     pub(crate) tier: Tier,
     pub(crate) pharaoh: Pharaoh,
     pub(crate) transactions: Transactions,
+    pub(crate) queues: QueueStates,
     pub(crate) registry: PartitionRegistry,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
@@ -95,8 +99,16 @@ impl Backups {
     /// # Panics
     /// The façade has no tier.
     pub fn new(arguments: BackupArguments) -> Arc<Backups> {
-        let BackupArguments { shen, pharaoh, transactions, registry, clock, entropy, options } =
-            arguments;
+        let BackupArguments {
+            shen,
+            pharaoh,
+            transactions,
+            queues,
+            registry,
+            clock,
+            entropy,
+            options,
+        } = arguments;
         let backups = Arc::new(Backups {
             points: PointHandles::default(),
             tier: shen.view().tier().expect("the façade has a tier").clone(),
@@ -112,6 +124,7 @@ impl Backups {
             shen,
             pharaoh,
             transactions,
+            queues,
             registry,
             clock,
             entropy,

@@ -40,5 +40,5 @@ pub use key_renewal::BucketSource;
 pub use options::TierOptions;
 pub use points::PointStatus;
 pub use pyralog_tier::RestoreTarget;
-pub use restore::{BegunLogRestore, ChosenPoint, RestoreLog};
+pub use restore::{BegunLogRestore, ChosenPoint, QueueStates, RestoreLog};
 pub use verify::VerifiedObjects;

@@ -14,12 +14,14 @@ mod fill;
 mod group_offsets;
 mod listing;
 mod log_choice;
+mod queues;
 mod requests;
 mod schemas;
 mod source;
 mod take_over;
 
 pub use choice::ChosenPoint;
+pub use queues::QueueStates;
 pub use requests::{BegunLogRestore, RestoreLog};
 pub(crate) use take_over::TakeOverJob;
 
@@ -102,14 +104,17 @@ impl Backups {
         let (here, mut backoff) = (self.shen.view().node(), Duration::ZERO);
         let mut directories = self.shen.view().watch_directory();
         loop {
-            let has_work = |it: &Arc<Directory>| open_partitions(it, number, here).next().is_some();
+            let has_work = |it: &Arc<Directory>| {
+                open_partitions(it, number, here, self.queues.log).next().is_some()
+            };
             let Ok(directory) = directories.wait_for(has_work).await.map(|it| Arc::clone(&it))
             else {
                 return;
             };
             let log = directory.log_by_number(number).expect("the log has partitions");
-            let ids: Vec<_> =
-                open_partitions(&directory, number, here).take(PARTITIONS_PER_COMMAND).collect();
+            let ids: Vec<_> = open_partitions(&directory, number, here, self.queues.log)
+                .take(PARTITIONS_PER_COMMAND)
+                .collect();
             vitals.set_detail("log", log.name.to_string());
             let result = self.restore_partitions(&directory, log, &ids, &turns).await;
             vitals.handled();
@@ -194,8 +199,9 @@ fn open_partitions(
     directory: &Directory,
     log: LogNumber,
     here: NodeNumber,
+    queues_log: &str,
 ) -> impl Iterator<Item = PartitionId> {
-    let restore = directory.log_restore(log).filter(|_| may_begin(directory, log));
+    let restore = directory.log_restore(log).filter(|_| may_begin(directory, log, queues_log));
     let count = restore.and(directory.log_by_number(log)).map_or(0, |log| log.partitions);
     (0..count).map(move |partition| PartitionId::new(log.0, partition)).filter(move |id| {
         restore.is_some_and(|it| !it.filled.contains_key(&id.partition))
@@ -217,13 +223,17 @@ fn filled_command(
     BackupCommand::ReplicasFilled { number, partitions }
 }
 
-/// `__groups` comes last, because its offsets are compared with the ends of the other logs.
-fn may_begin(directory: &Directory, number: LogNumber) -> bool {
-    directory.log_by_number(number).is_some_and(|log| log.name.as_str() != GROUPS_LOG)
+/// The states of share groups and then `__groups` come last, because they are compared with the other logs.
+fn may_begin(directory: &Directory, number: LogNumber, queues_log: &str) -> bool {
+    let turn = |number| {
+        let name = directory.log_by_number(number).map(|log| log.name.as_str());
+        [queues_log, GROUPS_LOG].iter().position(|last| name == Some(*last))
+    };
+    turn(number).is_none()
         || matches!(directory.cluster_restore(), Some((_, RestoreStage::Filling)))
             && directory
                 .log_restores()
-                .all(|(other, restore)| other == number || restore.is_filled())
+                .all(|(other, restore)| turn(other) >= turn(number) || restore.is_filled())
 }
 
 impl PartitionRestore<'_> {

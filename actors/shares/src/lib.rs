@@ -35,5 +35,6 @@ pub use receipts::{FailedReceipts, ReceiptBatch};
 pub use session::ShareSession;
 pub use settings::{SHARE_SETTINGS, ShareSettingKey, ShareSettingKind};
 pub use shard::members::{ShareAssignment, ShareHeartbeat, ShareHeartbeatResult};
+pub use shard::restored::correct_restored_queue;
 pub use shares::{SHARE_STATE_LOG, ShareArguments, Shares};
 pub use worker::{LockedRange, ShareWorker, TakeLimits, TakenRecords};

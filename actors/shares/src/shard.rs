@@ -10,6 +10,7 @@ pub(crate) mod queues;
 pub(crate) mod records;
 mod replay;
 pub(crate) mod requests;
+pub(crate) mod restored;
 pub(crate) mod state;
 #[cfg(test)]
 pub(crate) mod tests;

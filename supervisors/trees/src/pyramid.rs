@@ -5,7 +5,7 @@ use crate::id_sources::{LaneIdSource, ObeliskIdSource};
 use crate::program_sql::{ProgramsInSql, QueriesOfPrograms};
 use crate::share_rows::share_rows;
 use pyralog_access::Access;
-use pyralog_backup::{BackupArguments, Backups, TierOptions};
+use pyralog_backup::{BackupArguments, Backups, QueueStates, TierOptions};
 use pyralog_behaviour::{
     ChildContext, ChildSpec, RestartIntensity, SupervisionTree, SupervisorMessage, SupervisorSpec,
 };
@@ -36,7 +36,7 @@ use pyralog_query::{
     Queries, QueryEngineArguments, QuerySettings, SystemSchema, SystemSources, queries_child,
 };
 use pyralog_registry::Registry;
-use pyralog_shares::{ShareArguments, Shares};
+use pyralog_shares::{SHARE_STATE_LOG, ShareArguments, Shares, correct_restored_queue};
 use pyralog_shen::{NodeIdentity, Peers, Shen, ShenSettings};
 use ractor::{Actor, ActorRef, SpawnErr, call_t};
 use std::collections::BTreeMap;
@@ -274,6 +274,7 @@ pub(crate) fn pyramid_child(
             shen: shen.clone(),
             pharaoh,
             transactions: transactions.clone(),
+            queues: QueueStates { log: SHARE_STATE_LOG, correct: correct_restored_queue },
             registry: registry.clone(),
             clock,
             entropy,

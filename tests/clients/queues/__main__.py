@@ -16,6 +16,7 @@ SCENARIOS: Scenarios = {
     "restored": logs.a_queue_goes_on_in_a_tiered_log_and_after_restores,
     "no-uploads": logs.a_log_without_uploads_is_restored_above_its_epochs,
     "after-rollback": logs.a_restore_follows_a_rollback,
+    "old-catalog": logs.a_restore_corrects_a_queue_that_is_newer_than_the_catalog,
     "rolled-back": logs.new_records_at_lost_offsets_are_offered,
     "stale-node": logs.a_node_that_has_missed_a_restore_takes_no_queue,
     "slow-restore": logs.a_queue_outlasts_a_slow_restore,

@@ -250,6 +250,27 @@ def a_restore_follows_a_rollback(site: Site) -> None:
     equal(values(Group(new).take(wait_ms=20_000)), ["c"])
 
 
+def a_restore_corrects_a_queue_that_is_newer_than_the_catalog(site: Site) -> None:
+    old = Cluster(site, store := Folder(site.folder))
+    Log(old, "jobs").create({}, partitions=1)
+    produce(old, "jobs", "abc")
+    group, pyramids = Group(old).create(), list(old.pyramids.values())
+    equal(values(group.work(1)), ["a"])
+    old.run("backup", "now")
+    archive(old, pyramids)
+    earlier = old.objects(f"{old.prefix}catalogs/")
+    roll_back(old, pyramids)
+    equal(values(group.work(1)), ["b"])
+    old.run("backup", "now")
+    old.destroy()
+    for name in set(old.objects(f"{old.prefix}catalogs/")) - set(earlier):
+        (store.root / name).unlink()
+
+    new = Cluster(site, store)
+    new.run("restore", "--from", old.id, "--newest")
+    equal(values(Group(new).take(wait_ms=20_000)), ["c"])
+
+
 def a_node_that_has_missed_a_restore_takes_no_queue(site: Site) -> None:
     cluster = Cluster(site, Folder(site.folder), pyramids=3)
     log = Log(cluster, "jobs").create(BACKED_UP, partitions=1, replication_factor=1)

@@ -2,6 +2,7 @@
 
 use super::PartitionRestore;
 use super::group_offsets::group_corrections;
+use super::queues::queue_corrections;
 use crate::backups::with_remedy;
 use futures::TryStreamExt;
 use pyralog_bugs::ClusterBug;
@@ -64,6 +65,9 @@ impl PartitionRestore<'_> {
                     group_corrections(&store, &log, self.directory, self.point.is_some()).await?,
                 )
                 .await?;
+        } else if self.log.name.as_str() == self.backups.queues.log {
+            let correct = self.backups.queues.correct;
+            writer.append(queue_corrections(&store, &log, self.directory, correct).await?).await?;
         }
         // Clients may remember the epoch of a deleted log with this name.
         Ok(FilledPartition {
