@@ -14,7 +14,7 @@
 # Then run `pyralog login https://localhost:8080` in the container. See docs/operations.md for clusters.
 
 # Keep this version equal to the one in rust-toolchain.toml.
-FROM rust:1.95.0-bookworm AS build
+FROM rust:1.100.1-bookworm AS build
 WORKDIR /source
 COPY . .
 # The commit for `pyralog --version`. The build cannot ask git, because .git is not copied.

@@ -23,6 +23,9 @@ jobs:
           persist-credentials: false
       - name: Install the Rust of rust-toolchain.toml
         run: rustup toolchain install
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
       # This download is faster than compiling nextest.
       - uses: taiki-e/install-action@v2
         with:

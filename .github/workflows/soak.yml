@@ -24,6 +24,9 @@ jobs:
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - name: Install the Rust of rust-toolchain.toml
         run: rustup toolchain install
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
       # This download is faster than compiling nextest.
       - uses: taiki-e/install-action@v2
         with:

@@ -14,8 +14,8 @@ NEEDS = {
         "needs root, or a system that allows user namespaces",
     ),
     "Node": (
-        "command -v npm && node -e 'process.exit(+(parseInt(process.versions.node) < 20))'",
-        "needs Node 20 or newer, and npm",
+        "command -v npm && node -e 'process.exit(+(parseInt(process.versions.node) < 26))'",
+        "needs Node 26 or newer, and npm",
     ),
     "Go": ("command -v go && grep -x ID=debian /etc/os-release", "needs Go, on Debian"),
     "Chromium": ("command -v chromium || command -v google-chrome", "needs Chromium"),

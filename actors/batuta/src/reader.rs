@@ -338,7 +338,8 @@ fn braces(items: Vec<Value>, span: Span) -> Result<Value, SourceError> {
     let is_keyword = |item: &Value| item.as_keyword().is_some();
     match &items[..] {
         _ if items.len().is_multiple_of(2) => {
-            let entries = items.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone()));
+            let entries =
+                items.as_chunks().0.iter().map(|[key, value]| (key.clone(), value.clone()));
             table(entries, span).map(Value::Map)
         }
         [tag, arguments @ ..] if is_keyword(tag) && !arguments.iter().any(is_keyword) => {

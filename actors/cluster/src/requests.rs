@@ -33,7 +33,7 @@ pub trait NodeRequest: NodeMessage {
 
 impl<T: Serialize + DeserializeOwned + Send + 'static> NodeMessage for T {
     fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("plain data can always be encoded")
+        postcard::to_vec(self).expect("plain data can always be encoded")
     }
 
     fn decode(bytes: &[u8]) -> Option<T> {

@@ -4,7 +4,7 @@ use crate::ActorIdentity;
 use crate::actors::DELAY_MAX;
 use crate::record::{Blob, malformed};
 use pyralog_messaging::{Envelope, MESSAGE_BYTES_MAX};
-use pyralog_model::ApiError;
+use pyralog_model::{ApiError, Malformed};
 use pyralog_outbound::{HttpRequest, HttpResult};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -126,7 +126,7 @@ impl StoredRequest {
 
 impl StoredMessage {
     pub(crate) fn encode(&self) -> Blob {
-        Blob(postcard::to_stdvec(self).expect("a message can be encoded").into())
+        Blob(postcard::to_vec(self).expect("a message can be encoded").into())
     }
 
     /// True if the encoded message is for this actor.
@@ -136,11 +136,11 @@ impl StoredMessage {
 
     /// The shard of the receiver of an encoded message.
     pub(crate) fn shard(bytes: &[u8], shards: u32) -> Result<u32, ApiError> {
-        let to = postcard::from_bytes::<&str>(bytes).map_err(malformed)?;
+        let to = postcard::from_bytes::<&str>(bytes).map_err(Malformed::from).map_err(malformed)?;
         Ok(ActorIdentity::parse(to)?.shard(shards))
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<StoredMessage, ApiError> {
-        postcard::from_bytes(bytes).map_err(malformed)
+        postcard::from_bytes(bytes).map_err(Malformed::from).map_err(malformed)
     }
 }

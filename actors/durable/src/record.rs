@@ -49,7 +49,7 @@ use crate::parked::ParkedRange;
 use crate::reply_cache::{CachedReply, ReplyCache};
 use crate::timers::{TimerIndex, TimerKey};
 use bytes::Bytes;
-use pyralog_model::{ApiError, BatchBuilder, ErrorCode, Offset, PartitionId};
+use pyralog_model::{ApiError, BatchBuilder, ErrorCode, Malformed, Offset, PartitionId};
 use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
@@ -151,13 +151,14 @@ impl OutputsRecord {
     pub(crate) fn encode_timestamps(&self) -> Option<Vec<u8>> {
         let outputs = self.runs.iter().flat_map(|run| &run.outputs);
         let timestamps: Vec<Option<i64>> = outputs.map(|output| output.timestamp).collect();
-        let encode = || postcard::to_stdvec(&timestamps).expect("numbers can be encoded");
+        let encode = || postcard::to_vec(&timestamps).expect("numbers can be encoded");
         timestamps.iter().any(Option::is_some).then(encode)
     }
 
     /// Gives the outputs the timestamps in the value of [`TIMESTAMPS_HEADER`].
     pub(crate) fn decode_timestamps(&mut self, header: &[u8]) -> Result<(), ApiError> {
-        let timestamps: Vec<Option<i64>> = postcard::from_bytes(header).map_err(malformed)?;
+        let timestamps: Vec<Option<i64>> =
+            postcard::from_bytes(header).map_err(Malformed::from).map_err(malformed)?;
         let outputs = self.runs.iter_mut().flat_map(|run| &mut run.outputs);
         outputs.zip(timestamps).for_each(|(output, timestamp)| output.timestamp = timestamp);
         Ok(())
@@ -183,7 +184,7 @@ pub(crate) struct TargetProgress {
 
 impl ShardRecord {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, vec![VERSION]).expect("a record can be encoded")
+        postcard::to_vec(&(VERSION, self)).expect("a record can be encoded")
     }
 
     /// Adds it to a batch, as a record that supersedes the earlier ones of its key.
@@ -196,7 +197,7 @@ impl ShardRecord {
             Some((&VERSION, body)) => match postcard::take_from_bytes(body) {
                 Ok((record, [])) => Ok(record),
                 Ok(_) => Err(malformed("it has bytes after its end")),
-                Err(error) => Err(malformed(error)),
+                Err(error) => Err(malformed(Malformed::from(error))),
             },
             Some((version, _)) => Err(ApiError::new(
                 ErrorCode::NotSupported,

@@ -91,6 +91,6 @@ pub(crate) fn timer_id(id: u64) -> String {
 }
 
 fn id_of(prefix: char, parts: &impl Serialize) -> String {
-    let bytes = postcard::to_stdvec(parts).expect("a message can be encoded");
+    let bytes = postcard::to_vec(parts).expect("a message can be encoded");
     format!("{prefix}{:016x}", XxHash3_64::oneshot(&bytes))
 }

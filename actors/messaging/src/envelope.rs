@@ -1,6 +1,6 @@
 //! Encoded messages and replies.
 
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, Malformed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::any::type_name;
@@ -38,7 +38,7 @@ impl Envelope {
         value: &T,
     ) -> Result<Envelope, ApiError> {
         let body = match format {
-            BodyFormat::Postcard => postcard::to_stdvec(value).map_err(|error| error.to_string()),
+            BodyFormat::Postcard => postcard::to_vec(value).map_err(|error| error.to_string()),
             BodyFormat::Json => serde_json::to_vec(value).map_err(|error| error.to_string()),
         };
         let body = body.map_err(|cause| {
@@ -69,7 +69,7 @@ impl Envelope {
                 Ok((_, rest)) => {
                     Err(format!("{} bytes are left over; {POSTCARD_HELP}", rest.len()))
                 }
-                Err(error) => Err(format!("{error}; {POSTCARD_HELP}")),
+                Err(error) => Err(format!("{}; {POSTCARD_HELP}", Malformed::from(error))),
             },
             BodyFormat::Json => {
                 serde_json::from_slice(&self.body).map_err(|error| error.to_string())

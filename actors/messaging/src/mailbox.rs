@@ -74,7 +74,7 @@ impl MailboxCounter {
     pub(crate) fn try_acquire(self: &Arc<Self>, bytes: usize) -> Option<MailboxPermit> {
         let amount = ONE_MESSAGE + bytes as u64;
         let add = |used| self.is_below(used, 1).then_some(used + amount);
-        self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
         Some(MailboxPermit { counter: Arc::clone(self), amount, is_used: true })
     }
 

@@ -74,7 +74,7 @@ pub(crate) enum GroupOutcome {
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(value, vec![VERSION]).expect("postcard encodes the types of the protocol")
+    postcard::to_vec(&(VERSION, value)).expect("postcard encodes the types of the protocol")
 }
 
 /// `None` for another version or damaged bytes.

@@ -107,7 +107,7 @@ impl ObeliskStateMachine {
 impl StateMachine for ObeliskStateMachine {
     fn apply(&mut self, command: &[u8]) -> Vec<u8> {
         let outcome = self.apply_command(command);
-        postcard::to_stdvec(&outcome).expect("plain data always encodes")
+        postcard::to_vec(&outcome).expect("plain data always encodes")
     }
 
     fn snapshot(&self) -> Box<dyn FnOnce() -> Vec<u8> + Send> {

@@ -4,7 +4,7 @@
 use crate::directory_version::nested_version;
 use crate::protocol::{ObeliskRequest, ObeliskResult, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
 use pyralog_directory::DirectoryVersion;
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, Malformed};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -55,7 +55,7 @@ pub fn decode_result(bytes: &[u8]) -> ObeliskResult {
 }
 
 fn encode(body: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(&(VERSION, body)).expect("plain data always encodes")
+    postcard::to_vec(&(VERSION, body)).expect("plain data always encodes")
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8], bytes_max: usize) -> Result<T, ApiError> {
@@ -64,7 +64,7 @@ fn decode<T: DeserializeOwned>(bytes: &[u8], bytes_max: usize) -> Result<T, ApiE
         let message = format!("{} bytes are too many, the maximum is {bytes_max}", bytes.len());
         return Err(invalid(message));
     }
-    let damaged = |error: postcard::Error| invalid(format!("the bytes are damaged: {error}"));
+    let damaged = |error| invalid(format!("the bytes are damaged: {}", Malformed::from(error)));
     let (version, body) = postcard::take_from_bytes::<u16>(bytes).map_err(damaged)?;
     if version != VERSION {
         return Err(invalid(format!(

@@ -89,7 +89,7 @@ impl MemoryCharge {
             let add = |used: usize| {
                 used.checked_add(bytes - self.bytes).filter(|sum| *sum <= MEMORY_BYTES_MAX)
             };
-            used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+            used.try_update(Ordering::Relaxed, Ordering::Relaxed, add)
                 .map_err(|_| MemoryExceeded)?;
         } else if bytes < self.bytes {
             used.fetch_sub(self.bytes - bytes, Ordering::Relaxed);

@@ -79,3 +79,6 @@ pub use result_encoder::{ResultEncoder, ResultFormat, json_texts};
 pub use result_stream::ResultStream;
 pub use settings::{QuerySettings, RunOptions};
 pub use system::{ConfigRow, MirrorRows, ShareRows, ShareTable, SystemSchema, SystemSources};
+
+// Cargo.toml says why this dependency is needed.
+use tracing_subscriber as _;

@@ -121,7 +121,7 @@ impl Secret {
     fn from_hex(digits: &str) -> Option<Secret> {
         let mut secret = [0; 32];
         let (pairs, digit) =
-            (digits.as_bytes().chunks_exact(2), |c: u8| char::from(c).to_digit(16));
+            (digits.as_bytes().as_chunks::<2>().0.iter(), |c: u8| char::from(c).to_digit(16));
         for (byte, pair) in secret.iter_mut().zip(pairs) {
             *byte = u8::try_from(digit(pair[0])? * 16 + digit(pair[1])?).ok()?;
         }

@@ -90,9 +90,10 @@ pub fn parse_unix_ms(text: &str) -> Result<i64, String> {
         }
     }
     // `DateTime` also accepts a date without separators, such as `20240131`.
-    let in_utc = |time: DateTime| time.to_zoned(TimeZone::UTC).map(|time| time.timestamp());
+    let in_utc =
+        |time: DateTime| time.to_zoned_datetime(TimeZone::UTC).map(|time| time.timestamp());
     let time = text.parse::<Timestamp>().or_else(|_| match text.contains('[') {
-        true => text.parse::<jiff::Zoned>().map(|time| time.timestamp()),
+        true => text.parse::<jiff::ZonedDateTime>().map(|time| time.timestamp()),
         false => text.parse::<DateTime>().and_then(in_utc),
     });
     time.map(Timestamp::as_millisecond).map_err(|_| {

@@ -11,6 +11,7 @@ use crate::command::{DirectoryCommand, DirectoryOutcome};
 use crate::directory::Directory;
 use crate::error::{DecodeError, DirectoryError};
 use crate::ledger::{AllocationLedger, LedgerCommand, LedgerOutcome};
+use pyralog_model::Malformed;
 use serde::{Deserialize, Serialize};
 
 /// A command of the Raft log.
@@ -153,8 +154,8 @@ impl ClusterCommand {
                 crate::codec::version(body, BYTES_MAX, LEDGER_VERSION..=LEDGER_VERSION)?;
                 crate::codec::decode(body).map(ClusterCommand::Ledger)
             }
-            Some(_) => Err(postcard::Error::DeserializeBadEnum.into()),
-            None => Err(postcard::Error::DeserializeUnexpectedEnd.into()),
+            Some(_) => Err(Malformed::UnknownValue.into()),
+            None => Err(Malformed::EndsEarly.into()),
         }
     }
 }

@@ -2,13 +2,14 @@
 //! accepts untrusted bytes.
 
 use crate::error::DecodeError;
+use pyralog_model::Malformed;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Visitor};
 use serde::{Serialize, Serializer};
 use std::fmt;
 use std::ops::RangeInclusive;
 
 pub(crate) fn encode(version: u16, body: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(&(version, body)).expect("plain data can always be encoded")
+    postcard::to_vec(&(version, body)).expect("plain data can always be encoded")
 }
 
 /// Reads the version and checks that it is supported. Checks the length first, so that decoding
@@ -21,7 +22,7 @@ pub(crate) fn version(
     if bytes.len() > bytes_max {
         return Err(DecodeError::TooLong { have: bytes.len(), most: bytes_max });
     }
-    let (version, _) = postcard::take_from_bytes::<u16>(bytes)?;
+    let (version, _) = postcard::take_from_bytes::<u16>(bytes).map_err(Malformed::from)?;
     match supported.contains(&version) {
         true => Ok(version),
         false => Err(DecodeError::Version { found: version, known: *supported.end() }),
@@ -30,8 +31,8 @@ pub(crate) fn version(
 
 /// Decodes the body. `version` must have accepted the bytes.
 pub(crate) fn decode<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> Result<T, DecodeError> {
-    let (version, body) = postcard::take_from_bytes::<u16>(bytes)?;
-    let (value, _) = postcard::take_from_bytes::<T>(body)?;
+    let (version, body) = postcard::take_from_bytes::<u16>(bytes).map_err(Malformed::from)?;
+    let (value, _) = postcard::take_from_bytes::<T>(body).map_err(Malformed::from)?;
     // Replicas compare encoded bytes, so each value must have a single encoding. This check
     // also rejects trailing bytes.
     if encode(version, &value) != bytes {

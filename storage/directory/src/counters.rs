@@ -291,7 +291,7 @@ mod tests {
     #[test]
     fn modes_are_encoded_as_in_postcard() {
         for mode in [CounterMode::Exact, CounterMode::Leased] {
-            assert_eq!(postcard::to_stdvec(&mode).unwrap(), [mode_byte(mode)]);
+            assert_eq!(postcard::to_vec(&mode).unwrap(), [mode_byte(mode)]);
             assert_eq!(mode_of(mode_byte(mode)), Some(mode));
         }
         assert_eq!(mode_of(2), None);

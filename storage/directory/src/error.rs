@@ -3,7 +3,7 @@
 use crate::level::FeatureLevel;
 use pyralog_model::{
     ApiError, ClusterId, CounterMode, CounterName, ErrorCode, Lane, LeaseName, LogName, LogNumber,
-    NodeName, NodeNumber, SchemaError, SettingError,
+    Malformed, NodeName, NodeNumber, SchemaError, SettingError,
 };
 use thiserror::Error;
 
@@ -312,7 +312,7 @@ pub enum DecodeError {
     },
     /// The bytes are not valid postcard data.
     #[error("the bytes are corrupt: {0}")]
-    Malformed(#[from] postcard::Error),
+    Malformed(#[from] Malformed),
     /// The bytes can be decoded, but are not the canonical encoding.
     #[error("the bytes are corrupt: they are not the canonical encoding")]
     NotCanonical,

@@ -206,8 +206,5 @@ fn bytes_of<'a>(digests: impl Iterator<Item = &'a u64>) -> ByteBuf {
 }
 
 fn digests(bytes: &ByteBuf) -> impl Iterator<Item = u64> {
-    bytes
-        .0
-        .chunks_exact(DIGEST_BYTES)
-        .map(|digest| u64::from_le_bytes(digest.try_into().expect("chunks of eight bytes")))
+    bytes.0.as_chunks::<DIGEST_BYTES>().0.iter().map(|digest| u64::from_le_bytes(*digest))
 }

@@ -32,7 +32,7 @@ impl BlockCache {
     /// Reserves `bytes`. Returns false if the limit would be exceeded.
     pub(crate) fn reserve(&self, bytes: u64) -> bool {
         let fits = |used: u64| used.checked_add(bytes).filter(|sum| *sum <= self.limit_bytes);
-        self.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_ok()
+        self.used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_ok()
     }
 
     pub(crate) fn release(&self, bytes: u64) {

@@ -133,16 +133,18 @@ impl EpochFloors {
         }
         let (lower, rest) = lists.split_at_checked(4 * u32_at(bytes, 16) as usize)?;
         let (created, jumps) = rest.split_at_checked(12 * u32_at(bytes, 20) as usize)?;
-        let lower = lower.chunks_exact(4).map(|it| LeaderEpoch(u32_at(it, 0)));
-        let jump = |it: &[u8]| (PartitionId::new(u64_at(it, 0), u32_at(it, 8)), u32_at(it, 12));
+        let lower = lower.as_chunks::<4>().0.iter().map(|it| LeaderEpoch(u32_at(it, 0)));
+        let jump = |it: &[u8; 16]| (PartitionId::new(u64_at(it, 0), u32_at(it, 8)), u32_at(it, 12));
         Some(EpochFloors {
             node_range: u32_at(bytes, 12),
             lower: lower.map(|floor| (range_of(floor), floor)).collect(),
             created: created
-                .chunks_exact(12)
+                .as_chunks::<12>()
+                .0
+                .iter()
                 .map(|it| (LogNumber(u64_at(it, 0)), u32_at(it, 8)))
                 .collect(),
-            jumps: jumps.chunks_exact(16).map(jump).collect(),
+            jumps: jumps.as_chunks::<16>().0.iter().map(jump).collect(),
             ..EpochFloors::default()
         })
     }

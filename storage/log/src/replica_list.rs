@@ -106,7 +106,7 @@ pub(crate) fn encode(partitions: &BTreeSet<PartitionId>, store: StoreId, journal
 }
 
 fn decode(bytes: &[u8], store: StoreId, journal: u32) -> Option<BTreeSet<PartitionId>> {
-    let entries = bytes.get(HEADER_BYTES..)?.chunks_exact(ENTRY_BYTES);
+    let entries = bytes.get(HEADER_BYTES..)?.as_chunks::<ENTRY_BYTES>().0.iter();
     let is_valid = is_checked_file(MAGIC, store, bytes) && u32_at(bytes, 12) == journal;
     is_valid.then(|| entries.map(|it| PartitionId::new(u64_at(it, 0), u32_at(it, 8))).collect())
 }

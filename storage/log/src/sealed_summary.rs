@@ -114,7 +114,7 @@ impl SealedRow {
         bytes.extend_from_slice(&flags.to_le_bytes());
     }
 
-    fn decode(row: &[u8]) -> SealedRow {
+    fn decode(row: &[u8; ROW_BYTES]) -> SealedRow {
         let flags = u32_at(row, 52);
         SealedRow {
             name: SegmentName { base: Offset(u64_at(row, 0)), compaction_number: u64_at(row, 8) },
@@ -154,6 +154,6 @@ fn decode(bytes: &[u8], files: PartitionFiles<'_>) -> Option<SealedSummary> {
     let is_intact = stored[0..8] == MAGIC
         && stored[12..] == expected[12..]
         && keyed_crc(files.store, &[&bytes[12..]]) == u32_at(stored, 8);
-    let rows = rows.chunks_exact(ROW_BYTES).map(SealedRow::decode);
+    let rows = rows.as_chunks::<ROW_BYTES>().0.iter().map(SealedRow::decode);
     is_intact.then(|| rows.map(|row| (row.name, row)).collect())
 }

@@ -210,8 +210,8 @@ impl SparseIndex {
         if read_entry_count(times, TIMES_MAGIC, TIMES_VERSION, TIMES_HEADER_BYTES, 8)? != count {
             return None;
         }
-        let pairs = offsets[OFFSETS_HEADER_BYTES..].chunks_exact(16);
-        let earlier_times = times[TIMES_HEADER_BYTES..].chunks_exact(8);
+        let pairs = offsets[OFFSETS_HEADER_BYTES..].as_chunks::<16>().0.iter();
+        let earlier_times = times[TIMES_HEADER_BYTES..].as_chunks::<8>().0.iter();
         let entries = pairs.zip(earlier_times).map(|(pair, before)| IndexEntry {
             offset: Offset(u64_at(pair, 0)),
             position: u64_at(pair, 8),

@@ -1,7 +1,7 @@
 //! Connects redb to a file of our `Disk`.
 
 use pyralog_env::{DiskFile, is_disk_full};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -46,23 +46,23 @@ pub(crate) struct DiskBackend {
 }
 
 impl StorageBackend for DiskBackend {
-    fn len(&self) -> io::Result<u64> {
-        self.errors.record(self.file.len())
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.errors.record(self.file.len())?)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.errors.record(self.file.read_exact_at(out, offset))
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.errors.record(self.file.read_exact_at(out, offset))?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.errors.record_write(self.file.set_len(len))
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self.errors.record_write(self.file.set_len(len))?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.errors.record(self.file.sync_data())
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.errors.record(self.file.sync_data())?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.errors.record_write(self.file.write_all_at(data, offset))
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.errors.record_write(self.file.write_all_at(data, offset))?)
     }
 }

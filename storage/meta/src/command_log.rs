@@ -68,7 +68,8 @@ impl CommandLog {
     /// `Corrupt` if a command is missing.
     pub fn load(&self) -> Result<LoadedCommands, MetaError> {
         let (snapshot, commands) = self.database.read(|transaction| {
-            let row = transaction.open_table(SNAPSHOT)?.get(())?;
+            let table = transaction.open_table(SNAPSHOT)?;
+            let row = table.get(())?;
             let snapshot = row.map(|row| (row.value().0, row.value().1.to_vec()));
             let mut commands = Vec::new();
             for row in transaction.open_table(COMMANDS)?.iter()? {
@@ -141,7 +142,8 @@ impl CommandLog {
 
     fn snapshot_index(&self) -> Result<u64, MetaError> {
         self.database.read(|transaction| {
-            let row = transaction.open_table(SNAPSHOT)?.get(())?;
+            let table = transaction.open_table(SNAPSHOT)?;
+            let row = table.get(())?;
             Ok(row.map_or(0, |row| row.value().0))
         })
     }

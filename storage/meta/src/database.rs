@@ -10,7 +10,7 @@ use crate::backend::{DiskBackend, DiskErrors};
 use crate::copy_on_write::CopyOnWriteFile;
 use crate::rewrite::{checked_len, remove_temporary_file, rewrite, temporary_path};
 use pyralog_env::{Disk, DiskFile};
-use redb::{ReadTransaction, ReadableDatabase, TableDefinition, WriteTransaction};
+use redb::{ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

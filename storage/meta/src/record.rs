@@ -1,6 +1,7 @@
 //! Encoding of values in tables: a version, followed by the body, both in postcard. Old
 //! versions remain readable. Only `StoredWalCheckpoint` has more than one version.
 
+use pyralog_model::Malformed;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -13,7 +14,7 @@ pub(crate) fn encode(body: &impl Serialize) -> Vec<u8> {
 
 /// Encodes `body` with another version.
 pub(crate) fn encode_as(version: u16, body: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(&(version, body)).expect("plain data can always be encoded")
+    postcard::to_vec(&(version, body)).expect("plain data can always be encoded")
 }
 
 /// Decodes a value of version 1. The error describes the problem.
@@ -26,7 +27,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 
 /// Splits a value into version and body.
 pub(crate) fn split(bytes: &[u8]) -> Result<(u16, &[u8]), String> {
-    postcard::take_from_bytes(bytes).map_err(|error| error.to_string())
+    postcard::take_from_bytes(bytes).map_err(|error| Malformed::from(error).to_string())
 }
 
 pub(crate) fn unknown_version(found: u16, known: u16) -> String {
@@ -37,7 +38,7 @@ pub(crate) fn decode_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, String>
     match postcard::take_from_bytes(body) {
         Ok((body, [])) => Ok(body),
         Ok((_, rest)) => Err(format!("a record has {} bytes too many", rest.len())),
-        Err(error) => Err(error.to_string()),
+        Err(error) => Err(Malformed::from(error).to_string()),
     }
 }
 

@@ -11,6 +11,7 @@ mod finding;
 mod identity;
 mod log_name;
 mod log_settings;
+mod malformed;
 mod mutation;
 mod numbers;
 mod partitioner;
@@ -44,6 +45,7 @@ pub use log_settings::{
     CleanupPolicy, CleanupSettings, LOG_BATCH_BYTES_MAX, LogSettings, MIN_IN_SYNC_REPLICAS,
     RETIRED_SCHEMA_IDS, RegistryOwner, SCHEMAS_LOG, SettingError, SettingRow, TimestampLimits,
 };
+pub use malformed::{Malformed, PostcardError};
 pub use numbers::{LeaderEpoch, Lsn, Offset};
 pub use partitioner::partition_of;
 pub use records::{

@@ -1,6 +1,7 @@
 //! Encoding of versioned values: a version, followed by the body, both in postcard. Decoding
 //! accepts untrusted bytes.
 
+use pyralog_model::Malformed;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
@@ -29,7 +30,7 @@ pub enum ReplicationDecodeError {
     },
     /// The bytes are not valid postcard data.
     #[error("the bytes are corrupt: {0}")]
-    Malformed(#[from] postcard::Error),
+    Malformed(#[from] Malformed),
     /// The bytes can be decoded, but are not the canonical encoding.
     #[error("the bytes are corrupt: they are not the canonical encoding")]
     NotCanonical,
@@ -39,7 +40,7 @@ pub enum ReplicationDecodeError {
 }
 
 pub(crate) fn encode(body: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(&(VERSION, body)).expect("plain data can always be encoded")
+    postcard::to_vec(&(VERSION, body)).expect("plain data can always be encoded")
 }
 
 /// Decodes a value. Checks the length first, so that decoding needs at most a small multiple of
@@ -51,11 +52,11 @@ pub(crate) fn decode<T: DeserializeOwned + Serialize>(
     if bytes.len() > bytes_max {
         return Err(ReplicationDecodeError::TooLong { have: bytes.len(), most: bytes_max });
     }
-    let (found, body) = postcard::take_from_bytes::<u16>(bytes)?;
+    let (found, body) = postcard::take_from_bytes::<u16>(bytes).map_err(Malformed::from)?;
     if found != VERSION {
         return Err(ReplicationDecodeError::Version { found, known: VERSION });
     }
-    let (value, _) = postcard::take_from_bytes::<T>(body)?;
+    let (value, _) = postcard::take_from_bytes::<T>(body).map_err(Malformed::from)?;
     // Replicas compare encoded bytes, so each value must have a single encoding. This check
     // also rejects trailing bytes.
     if encode(&value) != bytes {

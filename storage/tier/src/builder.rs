@@ -104,7 +104,7 @@ impl ObjectBuilder {
             [vec![Bytes::from_static(MAGIC)], self.stored_batches, self.stored_keys].concat();
         let mut index = ObjectIndex { blocks: self.blocks, aborted: compress(&[], &mut chunks) };
         place(&mut index.aborted);
-        let encoded = postcard::to_stdvec(&index).expect("plain data can always be encoded");
+        let encoded = postcard::to_vec(&index).expect("plain data can always be encoded");
         let mut entry = ObjectEntry {
             name: ObjectName { manifest, base: offsets.start, random },
             offsets,

@@ -94,9 +94,8 @@ pub(crate) fn check_consistent(document: &impl BucketDocument) -> Result<(), Tie
 }
 
 pub(crate) fn encode_as<T: BucketDocument>(document: &T, version: u16) -> Vec<u8> {
-    let header = [&T::MAGIC[..], &version.to_le_bytes()].concat();
-    let mut bytes =
-        postcard::to_extend(document, header).expect("plain data can always be encoded");
+    let mut bytes = [&T::MAGIC[..], &version.to_le_bytes()].concat();
+    postcard::to_extend(document, &mut bytes).expect("plain data can always be encoded");
     bytes.extend(crc_fast::crc32_iscsi(&bytes).to_le_bytes());
     bytes
 }

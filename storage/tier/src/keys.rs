@@ -76,7 +76,7 @@ pub(crate) fn encode_keys(batch: &ReplicaBatch, previous: &mut Offset, out: &mut
         let Some(key) = record.key else { continue };
         let offset = Offset(batch.base().0.wrapping_add(record.offset_delta as u64));
         let head = (offset.0.wrapping_sub(previous.0), record.is_tombstone, key.len());
-        postcard::to_io(&head, &mut *out).expect("a vector takes any bytes");
+        postcard::to_extend(&head, out).expect("a vector takes any bytes");
         out.extend_from_slice(&key);
         *previous = offset;
     }

@@ -46,7 +46,7 @@ impl TierManifest {
         // A merge can replace the last objects, also one that ends a page.
         parts.next_back();
         for objects in parts {
-            let bytes = postcard::to_stdvec(objects).expect("plain data can always be encoded");
+            let bytes = postcard::to_vec(objects).expect("plain data can always be encoded");
             let (base, random) = (objects[0].offsets.start, XxHash3_64::oneshot(&bytes));
             let name = stored.get(&(base, random)).copied().unwrap_or_else(|| {
                 let name = ObjectName { manifest: self.number, base, random };
@@ -68,7 +68,7 @@ impl TierManifest {
             let count =
                 rest.partition_point(|it| next.is_none_or(|next| it.offsets.start < next.base));
             let objects = rest.split_off(..count).expect("they are a part of it");
-            (*name, postcard::to_stdvec(objects).expect("plain data can always be encoded"))
+            (*name, postcard::to_vec(objects).expect("plain data can always be encoded"))
         })
     }
 

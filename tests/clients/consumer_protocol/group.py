@@ -78,7 +78,6 @@ class Group:
         modules = Path(os.environ["CARGO_TARGET_DIR"]) / "clients-node/node_modules"
         (self.folder / "node_modules").symlink_to(modules)
         shutil.copy(Path(__file__).with_name("member.mjs"), self.folder)
-        shutil.copy(Path(__file__).parents[1] / "node/platformatic/node20.mjs", self.folder)
 
     def add_confluent(self, own: dict[str, Any] = CONSUMER, subscription: str = LOG) -> Member:
         settings = {

@@ -1,7 +1,5 @@
 // A member by @platformatic/kafka. It prints the same events as `member.py`.
 
-// `group.py` copies this file from `node/platformatic`.
-import './node20.mjs'
 import { Consumer } from '@platformatic/kafka'
 
 const [servers, groupId, topic, reopens] = process.argv.slice(2)

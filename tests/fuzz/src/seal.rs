@@ -65,7 +65,7 @@ fn seal_frames(bytes: &mut [u8]) {
 
 /// Both copies of a floor.
 pub fn seal_floor(bytes: &mut [u8]) {
-    for copy in bytes.chunks_exact_mut(PAGE) {
+    for copy in bytes.as_chunks_mut::<PAGE>().0.iter_mut() {
         put(copy, 0, b"PYRAFLR1");
         let checksum = keyed(STORE, &[&copy[..12], &copy[16..48]]);
         put(copy, 12, &checksum);
@@ -228,9 +228,9 @@ pub fn seal_arena(bytes: &mut [u8], store: StoreId) {
         let checksum = keyed(store, &[&0u64.to_le_bytes(), &bytes[copy + 16..copy + 96]]);
         put(bytes, copy + 12, &checksum);
     }
-    for (place, block) in bytes[durable_at..].chunks_exact_mut(PAGE).enumerate() {
+    for (place, block) in bytes[durable_at..].as_chunks_mut::<PAGE>().0.iter_mut().enumerate() {
         let first = (place / 2 * 128) as u64;
-        for (number, entry) in (first..).zip(block.chunks_exact_mut(32)) {
+        for (number, entry) in (first..).zip(block.as_chunks_mut::<32>().0.iter_mut()) {
             seal_entry(entry, store, number);
         }
     }
@@ -238,7 +238,7 @@ pub fn seal_arena(bytes: &mut [u8], store: StoreId) {
 
 /// Both copies of a bound.
 pub fn seal_bound(bytes: &mut [u8], store: StoreId) {
-    for block in bytes.chunks_exact_mut(PAGE).take(2) {
+    for block in bytes.as_chunks_mut::<PAGE>().0.iter_mut().take(2) {
         put(block, 0, b"PYRABND1\x01\x00");
         seal_entry(&mut block[16..48], store, 0);
     }

@@ -75,11 +75,8 @@ impl MappedFile {
             let mut bytes = [0; PAGE_BYTES];
             // An unreadable page would cause a SIGBUS. This happens only without power.
             let _ = self.file.read_at(&mut bytes, (number * PAGE_BYTES) as u64);
-            let mut words = bytes.chunks_exact(8);
-            Box::new(std::array::from_fn(|_| {
-                let word = words.next().expect("512 words").try_into().expect("8 bytes");
-                AtomicU64::new(u64::from_le_bytes(word))
-            }))
+            let (words, _) = bytes.as_chunks();
+            Box::new(std::array::from_fn(|at| AtomicU64::new(u64::from_le_bytes(words[at]))))
         })
     }
 

@@ -11,7 +11,7 @@ use jiff::civil::DateTime;
 use jiff::fmt::strtime::{self, BrokenDownTime};
 use jiff::fmt::temporal::DateTimeParser;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
-use jiff::{RoundMode, Timestamp, ToSpan, Unit, Zoned, ZonedRound};
+use jiff::{RoundMode, Timestamp, ToSpan, Unit, ZonedDateTime, ZonedDateTimeRound};
 use pattern::to_strftime;
 use std::sync::LazyLock;
 
@@ -59,11 +59,11 @@ fn zone_of(argument: Option<&Value>, meter: &mut Meter) -> Outcome<TimeZone> {
     argument.map_or(Ok(TimeZone::UTC), |name| Ok(find_zone(meter.text(name)?)?))
 }
 
-fn time_in(time: &Value, zone: Option<&Value>, meter: &mut Meter) -> Outcome<Zoned> {
+fn time_in(time: &Value, zone: Option<&Value>, meter: &mut Meter) -> Outcome<ZonedDateTime> {
     let instant = time.as_int().and_then(|time_ms| Timestamp::from_millisecond(time_ms).ok());
     let instant = instant
         .ok_or_else(|| meter.needs("milliseconds between the years -9999 and 9999", time))?;
-    Ok(instant.to_zoned(zone_of(zone, meter)?))
+    Ok(instant.to_zoned_datetime(zone_of(zone, meter)?))
 }
 
 fn iso(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
@@ -110,7 +110,7 @@ fn parse_iso(text: &str, zone: &TimeZone) -> Option<Timestamp> {
 fn parse_by(pattern: &str, text: &str, zone: &TimeZone) -> Option<Timestamp> {
     let parsed = BrokenDownTime::parse(pattern, text).ok()?;
     if parsed.iana_time_zone().is_some() {
-        return parsed.to_zoned_with(&ZONES).ok().map(|time| time.timestamp());
+        return parsed.to_zoned_datetime_with(&ZONES).ok().map(|time| time.timestamp());
     }
     let local = parsed.to_datetime().ok()?;
     parsed
@@ -136,8 +136,9 @@ fn fields(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
 
 fn truncate(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
     let time = time_in(&arguments[0], arguments.get(2), meter)?;
-    let within_day = |unit| time.round(ZonedRound::new().smallest(unit).mode(RoundMode::Trunc));
-    let start_of = |day: Result<Zoned, jiff::Error>| day?.start_of_day();
+    let within_day =
+        |unit| time.round(ZonedDateTimeRound::new().smallest(unit).mode(RoundMode::Trunc));
+    let start_of = |day: Result<ZonedDateTime, jiff::Error>| day?.start_of_day();
     let start = match arguments[1].as_keyword() {
         Some("second") => within_day(Unit::Second),
         Some("minute") => within_day(Unit::Minute),

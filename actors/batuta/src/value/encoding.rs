@@ -262,6 +262,8 @@ fn collection(tag: u8, items: Vec<Value>) -> Value {
         LIST => Value::list(items),
         VECTOR => Value::vector(items),
         SET => Value::set(items),
-        _ => Value::map(items.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone()))),
+        _ => {
+            Value::map(items.as_chunks().0.iter().map(|[key, value]| (key.clone(), value.clone())))
+        }
     }
 }

@@ -82,7 +82,7 @@ impl DuplicateSearch {
 fn digest(FeedRecord { offset, record, .. }: &FeedRecord) -> u128 {
     let headers = Vec::from_iter(record.headers.iter().map(|it| (&it.key, it.value.as_deref())));
     let parts = (offset, record.timestamp, record.key.as_deref(), record.value.as_deref(), headers);
-    XxHash3_128::oneshot(&postcard::to_stdvec(&parts).expect("bytes can be encoded"))
+    XxHash3_128::oneshot(&postcard::to_vec(&parts).expect("bytes can be encoded"))
 }
 
 #[cfg(test)]

@@ -80,10 +80,8 @@ impl StoredFeed {
         bytes.extend(self.log.to_be_bytes());
         bytes.extend(self.next.to_be_bytes());
         match has_extras {
-            true => {
-                bytes = postcard::to_extend(&(self.epoch, &self.extras), bytes)
-                    .expect("numbers can be encoded")
-            }
+            true => postcard::to_extend(&(self.epoch, &self.extras), &mut bytes)
+                .expect("numbers can be encoded"),
             false => bytes.extend(self.epoch.iter().flat_map(|epoch| epoch.0.to_be_bytes())),
         }
         bytes.extend_from_slice(&self.state);

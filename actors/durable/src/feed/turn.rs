@@ -392,7 +392,7 @@ impl FeedTurn {
         let log = self.first_log(self.partition, is_record.then_some(position));
         let source = (self.actor.as_str(), log, self.feed.extras.generation, input);
         let source = twox_hash::XxHash3_64::oneshot(
-            &postcard::to_stdvec(&source).expect("numbers can be encoded"),
+            &postcard::to_vec(&source).expect("numbers can be encoded"),
         );
         RecordCall { source, epoch: self.epoch, committed, position, number: 0 }
     }

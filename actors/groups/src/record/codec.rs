@@ -159,7 +159,7 @@ fn encode<T: Serialize>(body: &T) -> Vec<u8> {
 }
 
 fn encode_version<T: Serialize>(version: u16, body: &T) -> Vec<u8> {
-    postcard::to_stdvec(&(version, body)).expect("encoding into memory cannot fail")
+    postcard::to_vec(&(version, body)).expect("encoding into memory cannot fail")
 }
 
 fn decode<'a, T: Deserialize<'a>>(

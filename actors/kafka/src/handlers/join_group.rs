@@ -99,8 +99,8 @@ fn write_result(version: i16, error: i16, result: &JoinGroupResult, out: &mut Wi
     out.error_code(error);
     out.i32(result.generation);
     if version >= 7 {
-        out.nullable_string(Some(&*result.protocol_type).filter(|_| error == NONE));
-        out.nullable_string(Some(&*result.protocol).filter(|_| error == NONE));
+        out.nullable_string((error == NONE).then_some(&*result.protocol_type));
+        out.nullable_string((error == NONE).then_some(&*result.protocol));
     } else {
         out.string(&result.protocol);
     }

@@ -142,7 +142,7 @@ fn offset_fetch(version: i16, size: usize) -> OffsetFetchRequest {
     if version < 8 {
         let topic = OffsetFetchRequestTopic::default();
         let topics = vec![topic.with_name(name(0)).with_partition_indexes(indexes)];
-        let topics = Some(topics).filter(|_| version < 2 || size > 0);
+        let topics = (version < 2 || size > 0).then_some(topics);
         return OffsetFetchRequest::default().with_group_id(group(0)).with_topics(topics);
     }
     let topic = OffsetFetchRequestTopics::default().with_name(name(0));

@@ -86,7 +86,7 @@ fn the_longest_list_arrives_in_pages_that_fit_a_call() {
     }
     let refused = server.add_own(listing("one more".into(), 0)).unwrap_err();
     assert!(refused.message.contains("at most 10000 names"), "{refused}");
-    let first = postcard::to_stdvec(&server.page(ListPosition::default())).unwrap();
+    let first = postcard::to_vec(&server.page(ListPosition::default())).unwrap();
     assert!(first.len() < pyralog_cluster::CALL_BYTES_MAX / 4);
     assert!(catch_up(&mut observer, &server) > 1);
     assert_eq!(names(&observer).len(), NAMES_MAX);

@@ -20,7 +20,7 @@ async fn each_death_and_each_return_is_one_event_for_each_member() {
         names.wait_for(|names| names == " worker/a worker/b").await.unwrap();
         server = node(2);
         // Except for one round, the node is back before it was missed.
-        link.set(Some(&server).filter(|_| round != 7));
+        link.set((round != 7).then_some(&server));
         for _ in 0..2 {
             assert!(matches!(events.next().await, FlockEvent::Removed(_)));
         }

@@ -36,7 +36,7 @@ pub(crate) struct ObeliskHelloReply {
 }
 
 pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(&(VERSION, message)).expect("plain data always encodes")
+    postcard::to_vec(&(VERSION, message)).expect("plain data always encodes")
 }
 
 /// Decodes bytes from a peer. `None` if they are invalid.

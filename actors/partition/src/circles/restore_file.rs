@@ -130,7 +130,7 @@ impl RestoreState {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let mut body = postcard::to_stdvec(&(VERSION, self)).expect("plain data can be encoded");
+        let mut body = postcard::to_vec(&(VERSION, self)).expect("plain data can be encoded");
         // Empty sets at the end are left out. Each is one byte.
         let is_empty = [self.emptied.is_empty(), self.restored_together.is_empty()];
         body.truncate(body.len() - is_empty.into_iter().take_while(|it| *it).count());

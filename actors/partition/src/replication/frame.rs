@@ -14,7 +14,7 @@ use super::{ReplicaMessage, ReplicaNotice, ReplicaRecords};
 use bytes::{Bytes, BytesMut};
 use crc_fast::crc32_iscsi;
 use pyralog_log::ReplicaBatch;
-use pyralog_model::{Offset, PartitionId};
+use pyralog_model::{Malformed, Offset, PartitionId, PostcardError};
 use pyralog_ouroboros::MemberMessage;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -84,13 +84,13 @@ impl ReplicaFrame {
         let batches: Vec<BatchDescription> = batches.map(describe).collect();
         let batches_bytes = batches.iter().map(|batch| batch.bytes).sum::<u32>();
         let log_start = records.as_ref().map_or(Offset::ZERO, |records| records.log_start);
-        let head = Head { partition: self.partition, message, batches, log_start };
-        let mut head =
-            postcard::to_extend(&head, vec![0; HEADER_BYTES]).expect("a message can be encoded");
+        let fields = Head { partition: self.partition, message, batches, log_start };
+        let mut head = vec![0; HEADER_BYTES];
+        postcard::to_extend(&fields, &mut head).expect("a message can be encoded");
         let removed_below =
             records.as_ref().map_or(Offset::ZERO, |records| records.tombstones_removed_below);
         if overlaps || removed_below > Offset::ZERO || sample.is_some() {
-            head = postcard::to_extend(&(removed_below, overlaps, sample), head)
+            postcard::to_extend(&(removed_below, overlaps, sample), &mut head)
                 .expect("an offset can be encoded");
         }
         let head_bytes = u32::try_from(head.len() - HEADER_BYTES).expect("a message is short");
@@ -119,7 +119,7 @@ impl ReplicaFrame {
         if crc32_iscsi(&head) != crc {
             return Err(invalid("the checksum of the message is wrong"));
         }
-        let head = postcard::take_from_bytes::<Head>(&head).map_err(|error| invalid(&error))?;
+        let head = postcard::take_from_bytes::<Head>(&head).map_err(malformed)?;
         let (Head { partition, message, batches, log_start }, rest) = head;
         let (tombstones_removed_below, rest) = optional_field(rest)?;
         let (overlaps, rest) = optional_field(rest)?;
@@ -156,7 +156,7 @@ impl EncodedFrame {
 fn optional_field<'a, T: Deserialize<'a> + Default>(bytes: &'a [u8]) -> io::Result<(T, &'a [u8])> {
     match bytes {
         [] => Ok((T::default(), bytes)),
-        _ => postcard::take_from_bytes(bytes).map_err(|error| invalid(&error)),
+        _ => postcard::take_from_bytes(bytes).map_err(malformed),
     }
 }
 
@@ -188,6 +188,10 @@ async fn read_bytes(stream: &mut (impl AsyncRead + Unpin), length: usize) -> io:
         }
     }
     Ok(bytes.freeze())
+}
+
+fn malformed(error: PostcardError) -> io::Error {
+    invalid(&Malformed::from(error))
 }
 
 fn invalid(what: &(impl ToString + ?Sized)) -> io::Error {

@@ -14,7 +14,7 @@
 
 use super::ProgramEntry;
 use pyralog_batuta::ProgramSource;
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, Malformed};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -53,7 +53,7 @@ pub fn decode_sources(value: &[u8]) -> Result<Vec<ProgramSource>, ApiError> {
 }
 
 fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_extend(value, vec![FORMAT_VERSION]).expect("numbers and texts can be encoded")
+    postcard::to_vec(&(FORMAT_VERSION, value)).expect("numbers and texts can be encoded")
 }
 
 fn decode<T: DeserializeOwned>(value: &[u8]) -> Result<T, ApiError> {
@@ -61,7 +61,7 @@ fn decode<T: DeserializeOwned>(value: &[u8]) -> Result<T, ApiError> {
         let message = "a record of __programs has a newer format; upgrade this node";
         return Err(ApiError::new(ErrorCode::NotSupported, message));
     };
-    postcard::from_bytes(rest).map_err(|error| {
+    postcard::from_bytes(rest).map_err(Malformed::from).map_err(|error| {
         ApiError::new(
             ErrorCode::StorageCorrupt,
             format!("a record of __programs is invalid: {error}"),

@@ -100,8 +100,7 @@ impl EffectHost {
         Box::pin(async move {
             let (program, selection) =
                 (&self.program, FlockSelection::new(&self.program, &pattern)?);
-            let owner =
-                Some(self.own_process("deploy-map")?).filter(|_| !self.is_top_level).cloned();
+            let owner = (!self.is_top_level).then_some(self.own_process("deploy-map")?).cloned();
             let state = ViewState {
                 value: work
                     .fold

@@ -105,7 +105,7 @@ impl MemoryPool for QueryMemory {
         }
         let fits =
             |bytes: usize| bytes.checked_add(additional).filter(|sum| *sum <= self.bytes_max);
-        let grown = self.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits);
+        let grown = self.bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, fits);
         grown.map_err(|_| exhausted("one query", self.bytes_max))?;
         if self.all.try_grow(reservation, additional).is_err() {
             self.bytes.fetch_sub(additional, Ordering::Relaxed);

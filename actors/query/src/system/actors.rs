@@ -61,6 +61,6 @@ fn row(node: &TreeNode) -> Row {
         number(node.mailbox_depth),
         number(node.handled),
         node.last_error.clone().into(),
-        Some(details).filter(|_| !node.details.is_empty()).into(),
+        (!node.details.is_empty()).then_some(details).into(),
     ]
 }

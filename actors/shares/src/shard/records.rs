@@ -8,7 +8,7 @@
 use crate::queue::stored::{Parked, QueueState};
 use crate::settings::GivenSettings;
 use pyralog_access::StoredCaller;
-use pyralog_model::{ApiError, ErrorCode};
+use pyralog_model::{ApiError, ErrorCode, Malformed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -66,14 +66,14 @@ pub(crate) struct StateRecord {
 impl StateKey {
     pub(crate) fn with(&self, value: &impl Serialize) -> StateRecord {
         StateRecord {
-            value: Some(postcard::to_stdvec(value).expect("it is plain data")),
+            value: Some(postcard::to_vec(value).expect("it is plain data")),
             ..self.deleted()
         }
     }
 
     pub(crate) fn deleted(&self) -> StateRecord {
         StateRecord {
-            key: postcard::to_stdvec(&(VERSION, self)).expect("it is plain data"),
+            key: postcard::to_vec(&(VERSION, self)).expect("it is plain data"),
             value: None,
         }
     }
@@ -93,7 +93,7 @@ impl StateKey {
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
-    postcard::from_bytes(bytes).map_err(|error| {
+    postcard::from_bytes(bytes).map_err(Malformed::from).map_err(|error| {
         let message = format!(
             "a record of __share_group_state is damaged, or is of a later release: {error}"
         );

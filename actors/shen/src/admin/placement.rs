@@ -90,7 +90,7 @@ pub(super) fn check_not_drained(directory: &Directory, node: NodeNumber) -> Resu
 }
 
 fn encoded_bytes(value: &impl serde::Serialize) -> usize {
-    postcard::to_stdvec(value).expect("plain data can always be encoded").len()
+    postcard::to_vec(value).expect("plain data can always be encoded").len()
 }
 
 /// The wanted number of copies of each partition.

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use pyralog_cluster::CallServiceId;
 use pyralog_log::PartitionSizes;
 use pyralog_model::{
-    ApiError, Durability, ErrorCode, LeaderEpoch, LogNumber, Offset, PartitionId, Record,
-    RecordHeader, ScarabId,
+    ApiError, Durability, ErrorCode, LeaderEpoch, LogNumber, Malformed, Offset, PartitionId,
+    Record, RecordHeader, ScarabId,
 };
 use pyralog_partition::{AppendResponse, FoundRecord, Watermarks};
 use serde::de::DeserializeOwned;
@@ -185,7 +185,7 @@ pub(super) struct PeerRecord {
 }
 
 pub(super) fn encode(body: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(&(VERSION, body)).expect("plain data can always be encoded")
+    postcard::to_vec(&(VERSION, body)).expect("plain data can always be encoded")
 }
 
 /// Decodes a request or a response from untrusted bytes.
@@ -197,9 +197,8 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
         let message = "the message is of another version of Pyralog; upgrade the older node";
         ApiError::new(ErrorCode::NotSupported, message)
     };
-    let invalid = |error: postcard::Error| match error {
-        // This is how postcard reports an unknown variant.
-        postcard::Error::SerdeDeCustom => unknown(),
+    let invalid = |error| match Malformed::from(error) {
+        Malformed::UnknownValue => unknown(),
         error => {
             let message = format!("a message between nodes is malformed: {error}");
             ApiError::new(ErrorCode::RequestInvalid, message)

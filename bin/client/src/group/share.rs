@@ -165,7 +165,7 @@ fn partition_row(it: &SharePartition) -> Vec<String> {
     let age = it
         .oldest_age_ms
         .map(|age_ms| format!("{:#}", jiff::SignedDuration::from_secs((age_ms / 1_000) as i64)));
-    let start = or_dash(Some(it.start).filter(|_| !it.needs_reset));
+    let start = or_dash((!it.needs_reset).then_some(it.start));
     let mut row = vec![it.log.clone(), it.partition.to_string(), start, or_dash(it.waiting)];
     row.extend(
         [it.locked, it.delayed, it.dead + it.dying, it.dropped, it.expired]

@@ -128,7 +128,7 @@ fn read_start(reader: &mut impl Read) -> io::Result<Vec<u8>> {
 /// bytes as a byte-order mark.
 fn has_utf16_lines(start: &[u8], is_big_endian: bool) -> bool {
     let line_end = if is_big_endian { [0, b'\n'] } else { [b'\n', 0] };
-    !start.contains(&b'\n') || start.chunks_exact(2).any(|unit| unit == line_end)
+    !start.contains(&b'\n') || start.as_chunks().0.contains(&line_end)
 }
 
 /// Fails if the input starts like a known binary format, or like UTF-16 without a

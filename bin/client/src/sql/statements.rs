@@ -7,14 +7,14 @@ pub fn split(text: &str) -> Vec<&str> {
     for (at, token) in tokens(text) {
         match token {
             SqlToken::End => {
-                statements.extend(Some(text[begin..at].trim()).filter(|_| !blank));
+                statements.extend((!blank).then_some(text[begin..at].trim()));
                 (begin, blank) = (at + 1, true);
             }
             SqlToken::Word | SqlToken::Open => blank = false,
             SqlToken::Nothing => {}
         }
     }
-    statements.extend(Some(text[begin..].trim()).filter(|_| !blank));
+    statements.extend((!blank).then_some(text[begin..].trim()));
     statements
 }
 

@@ -129,7 +129,7 @@ fn storage(
         layer: "storage",
         role: "pyramid",
         nodes: status.pyramids,
-        up: Some(up).filter(|_| !nodes.is_empty()),
+        up: (!nodes.is_empty()).then_some(up),
         state,
         leader: None,
         lag: None,

@@ -191,7 +191,7 @@ fn requests_are_counted_by_route_and_by_kafka_api() {
     }
     let mut kafka = TcpStream::connect(&node.kafka).unwrap();
     // Metadata in version 1, for a log that exists and for an invalid name. Kafka's code for that is 17.
-    for name in [b'a', b'/'] {
+    for name in *b"a/" {
         let request = [0, 0, 0, 17, 0, 3, 0, 1, 0, 0, 0, 9, 0, 0, 0, 0, 0, 1, 0, 1, name];
         kafka.write_all(&request).unwrap();
     }

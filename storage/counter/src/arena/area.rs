@@ -158,7 +158,7 @@ impl DurableArea {
         let pair = pair.map_err(CounterError::io(&self.path, "read"))?;
         let number = |index: usize| group * COUNTERS_PER_GROUP + index as u64;
         let decode = |block: &CopyBlock| -> Vec<DecodedEntry> {
-            let entries = block.chunks_exact(ENTRY_BYTES).enumerate();
+            let entries = block.as_chunks::<ENTRY_BYTES>().0.iter().enumerate();
             entries.map(|(at, bytes)| DecodedEntry::decode(bytes, self.store, number(at))).collect()
         };
         let copies = [decode(&pair[0]), decode(&pair[1])];
@@ -173,7 +173,8 @@ impl DurableArea {
     fn write(&mut self, group: u64, group_data: CounterGroup) -> Result<(), CounterError> {
         let seq = group_data.seq + 1;
         let mut block = empty_block();
-        let places = block.chunks_exact_mut(ENTRY_BYTES).zip(&group_data.entries).enumerate();
+        let places =
+            block.as_chunks_mut::<ENTRY_BYTES>().0.iter_mut().zip(&group_data.entries).enumerate();
         for (index, (bytes, entry)) in places {
             let entry = match entry {
                 DecodedEntry::Valid(entry) => *entry,

@@ -67,7 +67,7 @@ impl HeaderState {
             self.last_unclean,
             u64::from(self.closed),
         ];
-        for (bytes, word) in block[32..].chunks_exact_mut(8).zip(words) {
+        for (bytes, word) in block[32..].as_chunks_mut::<8>().0.iter_mut().zip(words) {
             bytes.copy_from_slice(&word.to_le_bytes());
         }
         let crc = keyed_crc(store, 0, &block[CHECKED]);

@@ -178,9 +178,10 @@ impl<'a> ArenaWalk<'a> {
 }
 
 fn entries(block: &CopyBlock, store: StoreId, group: u64) -> Vec<DecodedEntry> {
-    let entries = block.chunks_exact(ENTRY_BYTES).enumerate();
-    let decode =
-        |(at, bytes)| DecodedEntry::decode(bytes, store, group * COUNTERS_PER_GROUP + at as u64);
+    let entries = block.as_chunks::<ENTRY_BYTES>().0.iter().enumerate();
+    let decode = |(at, bytes): (usize, &[u8; ENTRY_BYTES])| {
+        DecodedEntry::decode(bytes, store, group * COUNTERS_PER_GROUP + at as u64)
+    };
     entries.map(decode).collect()
 }
 

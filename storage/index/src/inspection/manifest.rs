@@ -30,7 +30,7 @@ impl InspectedKeyManifest {
         let len_read = bytes.len().min(HEADER_BYTES);
         header[..len_read].copy_from_slice(&bytes[..len_read]);
         let store = read_u128(&header, 16);
-        let rows = bytes.get(HEADER_BYTES..).unwrap_or_default().chunks_exact(FILE_BYTES);
+        let rows = bytes.get(HEADER_BYTES..).unwrap_or_default().as_chunks::<FILE_BYTES>().0.iter();
         let mut file = InspectedKeyManifest {
             source: IndexedPartition {
                 store: StoreId(store),

@@ -138,7 +138,7 @@ impl KeyManifest {
             partition: PartitionId::new(read_u64(bytes, 32), read_u32(bytes, 40)),
         };
         let files: Vec<KeyManifestEntry> =
-            bytes[HEADER_BYTES..].chunks_exact(FILE_BYTES).map(decode_entry).collect();
+            bytes[HEADER_BYTES..].as_chunks::<FILE_BYTES>().0.iter().map(decode_entry).collect();
         let manifest = KeyManifest {
             source,
             hash_seed: read_u64(bytes, 48),
@@ -199,7 +199,7 @@ impl KeyManifest {
 }
 
 /// Decodes one entry of 40 bytes.
-pub(crate) fn decode_entry(bytes: &[u8]) -> KeyManifestEntry {
+pub(crate) fn decode_entry(bytes: &[u8; FILE_BYTES]) -> KeyManifestEntry {
     KeyManifestEntry {
         number: read_u64(bytes, 0),
         base: Offset(read_u64(bytes, 8)),

@@ -192,7 +192,7 @@ impl BlockHandle {
 
     /// Decodes the entries without verification.
     pub(crate) fn all(bytes: &[u8]) -> Vec<BlockHandle> {
-        bytes.chunks_exact(DIRECTORY_ENTRY_BYTES).map(decode_directory_entry).collect()
+        bytes.as_chunks::<DIRECTORY_ENTRY_BYTES>().0.iter().map(decode_directory_entry).collect()
     }
 }
 
@@ -229,7 +229,7 @@ pub(crate) fn decode_directory(
     Ok(directory)
 }
 
-fn decode_directory_entry(bytes: &[u8]) -> BlockHandle {
+fn decode_directory_entry(bytes: &[u8; DIRECTORY_ENTRY_BYTES]) -> BlockHandle {
     BlockHandle {
         position: read_u64(bytes, 0),
         bytes: read_u32(bytes, 8),

@@ -52,7 +52,7 @@ impl OffsetsFile {
         if bytes.len() < header {
             return OffsetsFile { damage, ..OffsetsFile::default() };
         }
-        let entries = bytes[header..].chunks_exact(OFFSETS_ENTRY_BYTES);
+        let entries = bytes[header..].as_chunks::<OFFSETS_ENTRY_BYTES>().0.iter();
         OffsetsFile {
             segment_bytes: u64_at(bytes, 24),
             next_offset: Offset(u64_at(bytes, 32)),
@@ -83,7 +83,7 @@ impl TimesFile {
         if bytes.len() < header {
             return TimesFile { damage, ..TimesFile::default() };
         }
-        let entries = bytes[header..].chunks_exact(TIMES_ENTRY_BYTES);
+        let entries = bytes[header..].as_chunks::<TIMES_ENTRY_BYTES>().0.iter();
         TimesFile {
             max_timestamp: u64_at(bytes, 24) as i64,
             entries: entries.map(|entry| u64_at(entry, 0) as i64).collect(),

@@ -102,7 +102,7 @@ impl SessionsFile {
                 session: i64::from_le_bytes(array_at(head, 0)),
                 stored: u64_at(head, 8),
                 epoch: i16::from_le_bytes(array_at(head, 16)),
-                batches: batches.chunks_exact(BATCH_BYTES).map(batch).collect(),
+                batches: batches.as_chunks::<BATCH_BYTES>().0.iter().map(|it| batch(it)).collect(),
             });
             at = begin + count * BATCH_BYTES;
         }

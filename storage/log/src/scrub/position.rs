@@ -65,7 +65,7 @@ impl PositionFile {
         let is_intact = header[0..8] == MAGIC
             && header[12..] == VERSION
             && keyed_crc(self.store, &[&bytes[12..]]) == u32_at(header, 8);
-        let mut segments = segments.chunks_exact(SEGMENT_BYTES).map(|segment| {
+        let mut segments = segments.as_chunks::<SEGMENT_BYTES>().0.iter().map(|segment| {
             (PartitionId::new(u64_at(segment, 0), u32_at(segment, 8)), Offset(u64_at(segment, 12)))
         });
         is_intact.then(|| ScrubPosition { completed: segments.next(), damaged: segments.collect() })

@@ -162,7 +162,7 @@ fn decode_session(body: &mut &[u8]) -> Option<(i64, ProducerSession)> {
     }
     let (batches, rest) = rest.split_at_checked(batches * BATCH_BYTES)?;
     *body = rest;
-    let mut stored = batches.chunks_exact(BATCH_BYTES).map(decode_batch);
+    let mut stored = batches.as_chunks::<BATCH_BYTES>().0.iter().map(decode_batch);
     let mut recent = RecentBatches::new(stored.next()??);
     for batch in stored {
         recent.push(batch?);
@@ -172,7 +172,7 @@ fn decode_session(body: &mut &[u8]) -> Option<(i64, ProducerSession)> {
     Some((i64::from_le_bytes(array_at(head, 0)), ProducerSession { epoch, stored, recent }))
 }
 
-fn decode_batch(bytes: &[u8]) -> Option<RecentBatch> {
+fn decode_batch(bytes: &[u8; BATCH_BYTES]) -> Option<RecentBatch> {
     let base_sequence = i32::from_le_bytes(array_at(bytes, 0));
     let records = u32_at(bytes, 4);
     let base_offset = Offset(u64_at(bytes, 8));

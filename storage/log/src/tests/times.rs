@@ -67,7 +67,7 @@ fn records_are_found_by_their_own_timestamps() {
         let expect = match rest {
             0..=1 => Some(group * 4),
             2..=51 => Some(group * 4 + 2),
-            _ => Some(group * 4 + 4).filter(|_| group + 1 < GROUPS),
+            _ => (group + 1 < GROUPS).then_some(group * 4 + 4),
         };
         assert_eq!(offset_at(&store, time), expect, "time {time}");
     }

@@ -7,7 +7,7 @@ fn defaults() -> LogSettings {
 }
 
 fn kept(settings: &LogSettings) -> Vec<u8> {
-    postcard::to_stdvec(settings).unwrap()
+    postcard::to_vec(settings).unwrap()
 }
 
 /// Sets a value as a cluster of feature level 1 stores it.
@@ -243,7 +243,7 @@ fn given_settings_have_one_encoding() {
     // Flag 256 and a list: one known setting, none, an unknown one, an invalid value.
     let with = |settings: &[(&str, &str)]| {
         let mut bytes = vec![1, 2, 0x80, 0x02];
-        bytes.extend(postcard::to_stdvec(settings).unwrap());
+        bytes.extend(postcard::to_vec(settings).unwrap());
         postcard::from_bytes::<LogSettings>(&bytes)
     };
     assert_eq!(with(&[("flush.ms", "5")]).unwrap().given["flush.ms"], "5");

@@ -185,7 +185,7 @@ impl Actor for Probe {
         let failures = &probe_spec.log.failures;
         if probe_spec.may_fail
             && failures
-                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
+                .try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
                 .is_ok()
         {
             probe_spec.log.write(format!("refuse {}", probe_spec.id));

@@ -1,7 +1,5 @@
-// @platformatic/kafka. Its makers ask for Node 22; with what `node20.mjs` adds,
-// all but zstd works on Node 20 as well.
+// @platformatic/kafka.
 
-import './node20.mjs'
 import { readFileSync } from 'node:fs'
 import { Admin } from '@platformatic/kafka'
 

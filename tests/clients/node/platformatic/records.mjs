@@ -148,6 +148,5 @@ function read({ offset, key, value, headerEntries, timestamp }) {
 if (import.meta.filename === process.argv[1]) {
   const suite = new Suite(NAME, VERSION, 'records')
   addRecordChecks(suite, new Client(process.argv[2]))
-  suite.notOffered('codec-zstd', 'needs the zstd of Node 22; this run is on Node 20')
   await suite.run()
 }

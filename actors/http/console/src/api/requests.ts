@@ -80,7 +80,7 @@ export async function* stream<T>(
   const reader = (await send(address, options)).body?.pipeThrough(new TextDecoderStream()).getReader();
   if (!reader) return;
   try {
-    for (let rest = "", isOver = false; !isOver; ) {
+    for (let rest = "", isOver = false; !isOver;) {
       const { value = "\n", done } = await reader.read();
       const lines = value.split("\n");
       lines[0] = rest + lines[0];

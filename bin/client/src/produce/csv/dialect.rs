@@ -18,7 +18,7 @@ impl Default for CsvDialect {
 }
 
 /// Separators to detect, the most common first.
-const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const DELIMITERS: [u8; 4] = *b",;\t|";
 /// Maximum number of lines to examine.
 const LINES_MAX: usize = 20;
 

@@ -8,7 +8,7 @@ use super::layout::{GAP, column_widths};
 use super::{JsonCell, ResultPrinter, cell_text, is_null};
 use crate::sql::format_duration;
 use comfy_table::presets::NOTHING;
-use comfy_table::{Attribute, CellAlignment, ColumnConstraint, Table, TableComponent, Width};
+use comfy_table::{Attribute, CellAlignment, ColumnConstraint, LineStyle, Table, Width};
 use pyralog_api::{SqlColumn, SqlSummary};
 use pyralog_text::failure::Failure;
 use pyralog_text::output;
@@ -126,13 +126,13 @@ fn choose_layout(
 /// Builds a table with numbers aligned to the right.
 fn build_table(columns: &[SqlColumn], page: &[Vec<Option<String>>], head: bool) -> Table {
     let mut table = Table::new();
-    table.load_preset(NOTHING);
+    table.load_style(NOTHING);
     if head {
         let names = columns.iter().map(|column| plain(&column.name));
         table.set_header(
             names.map(|name| comfy_table::Cell::new(name).add_attribute(Attribute::Bold)),
         );
-        table.set_style(TableComponent::HeaderLines, '─');
+        table.load_style(NOTHING.header_separator(LineStyle::none().fill('─')));
     }
     for row in page {
         let cell = |cell: &Option<String>| match cell {

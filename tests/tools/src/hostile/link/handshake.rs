@@ -1,7 +1,7 @@
 //! Encodes the handshake of the link and of ractor_cluster from their documentation. It shares no
 //! code with the product.
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 
 pub const MAGIC: &[u8; 8] = b"PYRALINK";
