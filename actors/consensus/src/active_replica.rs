@@ -3,13 +3,11 @@
 use crate::client_requests::{LeadershipCheck, Proposal};
 use crate::election_signals::ElectionSignals;
 use crate::log_tail::LogTail;
-use crate::messages::{AppendResponse, RaftRequestBody, RaftResponse, SnapshotChunk};
+use crate::messages::{RaftRequestBody, RaftResponse, SnapshotChunk};
 use crate::network::PeerNetwork;
-use crate::pre_vote::vote_without_lease;
 use crate::raft_types::{LogId, Raft, RaftTypes, Snapshot, Vote};
 use openraft::LogIdOptionExt;
-use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest};
-use openraft::rt::WatchReceiver;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 use pyralog_disk::RaftLog;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
@@ -34,8 +32,7 @@ pub(crate) struct ActiveReplica {
 
 pub(crate) struct IncomingSnapshot {
     vote: Vote,
-    /// The last entry that it covers.
-    last: Option<LogId>,
+    id: String,
     bytes: Vec<u8>,
 }
 
@@ -51,7 +48,7 @@ impl ActiveReplica {
             RaftRequestBody::Vote(request) => self.vote(request).await,
             RaftRequestBody::Append(request) => self.append(request).await,
             RaftRequestBody::SlowHeartbeat(request) => match self.append(request).await {
-                RaftResponse::Append(AppendResponse::Success)
+                RaftResponse::Append(AppendEntriesResponse::Success)
                     if self.network.transport.allows_slow_heartbeats() =>
                 {
                     self.signals().slow_heartbeats().accept(self.signals().now());
@@ -82,7 +79,7 @@ impl ActiveReplica {
         };
         let (vote, applied) = {
             let metrics = self.raft.metrics();
-            let metrics = metrics.borrow_watched();
+            let metrics = metrics.borrow();
             (metrics.vote, metrics.last_applied)
         };
         let Some(applied) = applied else { return false };
@@ -94,14 +91,12 @@ impl ActiveReplica {
         leader.leader_id >= vote.leader_id && ids.into_iter().any(differs)
     }
 
-    async fn vote(&self, request: VoteRequest<RaftTypes>) -> RaftResponse {
+    async fn vote(&self, request: VoteRequest<u64>) -> RaftResponse {
         if self.tail.lacks_required(request.last_log_id, self.signals().now()) {
             return RaftResponse::NotServing;
         }
         let Some(guard) = self.signals().begin_vote() else { return RaftResponse::NotServing };
-        let Ok(response) = vote_without_lease(&self.raft, request).await else {
-            return RaftResponse::NotServing;
-        };
+        let Ok(response) = self.raft.vote(request).await else { return RaftResponse::NotServing };
         if response.vote_granted {
             guard.record_granted_vote();
         }
@@ -124,18 +119,15 @@ impl ActiveReplica {
         if is_refused {
             request.entries.clear();
         }
-        let response = match self.raft.append_entries(request).await {
-            Ok(Ok(_)) if is_refused => {
-                let wait = self.network.timing.heartbeat_interval;
-                let _ = timeout(wait, self.tail.wait_for_room(&self.raft)).await;
-                AppendResponse::PartialSuccess(previous)
-            }
-            Ok(Ok(_)) => AppendResponse::Success,
-            Ok(Err(AppendError::Conflict { .. })) => AppendResponse::Conflict,
-            Ok(Err(AppendError::HigherVote(vote))) => AppendResponse::HigherVote(vote),
-            Err(_) => return RaftResponse::NotServing,
+        let Ok(mut response) = self.raft.append_entries(request).await else {
+            return RaftResponse::NotServing;
         };
-        if !matches!(response, AppendResponse::HigherVote(_)) {
+        if is_refused && response.is_success() {
+            let wait = self.network.timing.heartbeat_interval;
+            let _ = timeout(wait, self.tail.wait_for_room(&self.raft)).await;
+            response = AppendEntriesResponse::PartialSuccess(previous);
+        }
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             guard.record_leader();
             // Only a leader sends entries, and only to members of its group.
             self.signals().set_inactive(None);
@@ -148,11 +140,12 @@ impl ActiveReplica {
         let Some(guard) = self.signals().begin_request() else { return RaftResponse::NotServing };
         let mut incoming = self.incoming_snapshot.lock().await;
         if offset == 0 {
-            *incoming = Some(IncomingSnapshot { vote, last: meta.last_log_id, bytes: Vec::new() });
+            let id = meta.snapshot_id.clone();
+            *incoming = Some(IncomingSnapshot { vote, id, bytes: Vec::new() });
         }
         let Some(received) = incoming.as_mut().filter(|received| {
             received.vote == vote
-                && received.last == meta.last_log_id
+                && received.id == meta.snapshot_id
                 && received.bytes.len() as u64 == offset
         }) else {
             return RaftResponse::NotServing;
@@ -166,7 +159,7 @@ impl ActiveReplica {
             return RaftResponse::NextChunk;
         }
         let machine = incoming.take().map(|received| received.bytes).unwrap_or_default();
-        let snapshot = Snapshot { meta, snapshot: machine };
+        let snapshot = Snapshot { meta, snapshot: Box::new(machine) };
         match self.raft.install_full_snapshot(vote, snapshot).await {
             Ok(response) => {
                 if response.vote == vote {

@@ -42,8 +42,7 @@ impl LeaderChanges {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft_types::LeaderId;
-    use openraft::vote::RaftLeaderId;
+    use openraft::LeaderId;
 
     /// Whether entry 5 of term 2 is lost, after entries with these terms were applied from index 1 on.
     fn is_lost_after(terms: &[u64], mutation: Option<RaftMutation>) -> Option<bool> {

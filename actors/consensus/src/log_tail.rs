@@ -9,13 +9,11 @@
 //! ```
 
 use crate::MESSAGE_BYTES_MAX;
-use crate::raft_types::{Entry, LogId, Membership, Raft, RaftMetrics, RaftTypes, Vote};
-use openraft::rt::WatchReceiver;
-use openraft::{EntryPayload, LogIdOptionExt, OptionalSend, RaftLogReader, ServerState};
+use crate::raft_types::{Entry, LogId, Membership, Raft, RaftMetrics, RaftTypes, StorageError};
+use openraft::{EntryPayload, LogIdOptionExt, OptionalSend, RaftLogReader};
 use pyralog_env::MonotonicTime;
 use std::collections::VecDeque;
 use std::fmt::Debug;
-use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -31,8 +29,6 @@ const ENTRY_OVERHEAD_BYTES: usize = 64;
 pub(crate) struct LogTail(Arc<Mutex<Entries>>);
 
 struct Entries {
-    /// openraft reads the vote from the reader of the log.
-    vote: Option<Vote>,
     /// The last entry that was removed from the front.
     purged: Option<LogId>,
     /// Without gaps.
@@ -50,21 +46,12 @@ impl LogTail {
         let bytes = entries.iter().map(bytes_of).sum();
         let entries = entries.into();
         LogTail(Arc::new(Mutex::new(Entries {
-            vote: None,
             purged,
             entries,
             bytes,
             required: None,
             preferred: None,
         })))
-    }
-
-    pub(crate) fn vote(&self) -> Option<Vote> {
-        self.lock().vote
-    }
-
-    pub(crate) fn set_vote(&self, vote: Option<Vote>) {
-        self.lock().vote = vote;
     }
 
     /// The last entry that was removed from the front.
@@ -199,15 +186,15 @@ impl RaftLogReader<RaftTypes> for LogTail {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> io::Result<Vec<Entry>> {
+    ) -> Result<Vec<Entry>, StorageError> {
         Ok(self.range(range, usize::MAX))
     }
 
-    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.vote())
-    }
-
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+    async fn limited_get_log_entries(
+        &mut self,
+        start: u64,
+        end: u64,
+    ) -> Result<Vec<Entry>, StorageError> {
         Ok(self.range(start..end, MESSAGE_ENTRIES_BYTES_MAX))
     }
 }
@@ -237,24 +224,15 @@ pub(crate) struct LogCompaction {
     snapshot_triggered: Option<(Option<u64>, MonotonicTime)>,
     /// The last index up to which a purge was triggered.
     purge_triggered: Option<u64>,
-    /// This replica led at the last step.
-    has_led: bool,
 }
 
 impl LogCompaction {
     pub(crate) fn new(raft: Raft, tail: LogTail) -> LogCompaction {
-        LogCompaction {
-            raft,
-            tail,
-            snapshot_triggered: None,
-            purge_triggered: None,
-            has_led: false,
-        }
+        LogCompaction { raft, tail, snapshot_triggered: None, purge_triggered: None }
     }
 
     /// Must be called at every change of the metrics. Each heartbeat counts as a change.
     pub(crate) async fn step(&mut self, metrics: &RaftMetrics, now: MonotonicTime) {
-        self.resume_purge(metrics).await;
         let Some(upto) = self.tail.compact_upto() else { return };
         let snapshot = metrics.snapshot.index();
         // Errors mean that openraft has stopped, which the replica notices elsewhere.
@@ -271,20 +249,6 @@ impl LogCompaction {
                 self.snapshot_triggered = Some((snapshot, now));
                 let _ = self.raft.trigger().snapshot().await;
             }
-        }
-    }
-
-    /// A leader postpones a purge while it sends those entries. openraft does not resume it when the
-    /// leader becomes a follower, whose log would then stay full.
-    async fn resume_purge(&mut self, metrics: &RaftMetrics) {
-        let leads = metrics.state == ServerState::Leader;
-        if std::mem::replace(&mut self.has_led, leads)
-            && !leads
-            && let Some(upto) = self.purge_triggered
-            && metrics.purged.index() < Some(upto)
-        {
-            // openraft ignores the same index, and lowers this one to the end of the snapshot.
-            let _ = self.raft.trigger().purge_log(upto + 1).await;
         }
     }
 }
@@ -320,8 +284,7 @@ impl LogTail {
         if !self.is_full() {
             return false;
         }
-        let committed =
-            raft.with_raft_state(|state| state.local_committed().map(|last| last.index)).await;
+        let committed = raft.with_raft_state(|state| state.committed.index()).await;
         committed.is_ok_and(|committed| committed >= self.compact_upto())
     }
 

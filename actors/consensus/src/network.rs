@@ -5,18 +5,16 @@
 
 use crate::election_signals::ElectionSignals;
 use crate::knowledge::merge_into;
-use crate::messages::{
-    AppendResponse, CHUNK_BYTES, RaftRequest, RaftRequestBody, RaftResponse, SnapshotChunk,
-};
+use crate::messages::{CHUNK_BYTES, RaftRequest, RaftRequestBody, RaftResponse, SnapshotChunk};
 use crate::raft_types::{RaftTypes, Snapshot, Vote};
 use crate::{ElectionTiming, GroupKnowledge, RaftMember};
 use futures::future::BoxFuture;
-use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
 };
-use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
+use openraft::{OptionalSend, RaftNetwork, RaftNetworkFactory};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -107,9 +105,9 @@ impl RaftNetworkFactory<RaftTypes> for PeerNetwork {
     }
 }
 
-type CallError = RPCError<RaftTypes>;
+type CallError = RPCError<u64, RaftMember, RaftError<u64>>;
 
-fn unreachable() -> Unreachable<RaftTypes> {
+fn unreachable() -> Unreachable {
     Unreachable::new(&PeerUnreachable)
 }
 
@@ -175,20 +173,18 @@ impl PeerClient {
     }
 }
 
-impl RaftNetworkV2<RaftTypes> for PeerClient {
-    type SnapshotData = Vec<u8>;
-
+impl RaftNetwork<RaftTypes> for PeerClient {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<RaftTypes>,
         _: RPCOption,
-    ) -> Result<AppendResult<RaftTypes>, CallError> {
+    ) -> Result<AppendEntriesResponse<u64>, CallError> {
         self.check_quorum().map_err(|_| unreachable())?;
         let ElectionTiming { election_timeout, heartbeat_interval } = self.network.timing;
         // After a lost heartbeat the next one must follow in time. Entries wait for a sync.
         let timeout =
             if request.entries.is_empty() { heartbeat_interval } else { election_timeout };
-        let (own_vote, previous, last) = (request.vote, request.prev_log_id, request.last_log_id());
+        let own_vote = request.vote;
         let body =
             match request.entries.is_empty() && self.network.transport.allows_slow_heartbeats() {
                 true => RaftRequestBody::SlowHeartbeat(request),
@@ -197,24 +193,23 @@ impl RaftNetworkV2<RaftTypes> for PeerClient {
         let response = self.call(body, timeout).await;
         let accepts = matches!(response, Ok(RaftResponse::SlowHeartbeatAccepted));
         self.network.signals.record_slow_answer(self.replica, accepts);
-        let result = match response {
-            Ok(RaftResponse::SlowHeartbeatAccepted) => Some(Ok(last)),
-            Ok(RaftResponse::Append(AppendResponse::HigherVote(vote)))
+        match response {
+            Ok(RaftResponse::SlowHeartbeatAccepted) => Ok(AppendEntriesResponse::Success),
+            Ok(RaftResponse::Append(AppendEntriesResponse::HigherVote(vote)))
                 if self.has_lost_vote(own_vote, vote) =>
             {
-                None
+                Err(unreachable().into())
             }
-            Ok(RaftResponse::Append(response)) => response.to_result(previous, last),
-            _ => None,
-        };
-        result.ok_or_else(|| unreachable().into())
+            Ok(RaftResponse::Append(response)) => Ok(response),
+            _ => Err(unreachable().into()),
+        }
     }
 
     async fn vote(
         &mut self,
-        request: VoteRequest<RaftTypes>,
+        request: VoteRequest<u64>,
         _: RPCOption,
-    ) -> Result<VoteResponse<RaftTypes>, CallError> {
+    ) -> Result<VoteResponse<u64>, CallError> {
         let own_last = request.last_log_id;
         // A vote may take long on a slow disk, and a late vote still counts.
         let timeout = self.network.timing.election_timeout * 10;
@@ -235,7 +230,7 @@ impl RaftNetworkV2<RaftTypes> for PeerClient {
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
-    ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
+    ) -> Result<SnapshotResponse<u64>, StreamingError<RaftTypes, Fatal<u64>>> {
         tokio::select! {
             closed = cancel => Err(closed.into()),
             sent = self.send_snapshot(vote, snapshot) => match sent {
@@ -245,7 +240,7 @@ impl RaftNetworkV2<RaftTypes> for PeerClient {
         }
     }
 
-    fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(std::iter::repeat(self.network.timing.heartbeat_interval)))
+    fn backoff(&self) -> Backoff {
+        Backoff::new(std::iter::repeat(self.network.timing.heartbeat_interval))
     }
 }

@@ -5,13 +5,11 @@ use super::command_history::SLOW;
 use super::node::member;
 use super::*;
 use crate::command_batch::CommandBatch;
-use crate::messages::{AppendResponse, RaftRequest, RaftRequestBody, RaftResponse, SnapshotChunk};
-use crate::raft_types::LeaderId;
-use crate::raft_types::{Entry, LogId, SnapshotMeta, StoredMembership, Vote};
+use crate::messages::{RaftRequest, RaftRequestBody, RaftResponse, SnapshotChunk};
+use crate::raft_types::{Entry, LogId, StoredMembership, Vote, snapshot_meta};
 use crate::{RaftGroupError, RaftGroupId, RaftRole};
-use openraft::EntryPayload;
-use openraft::raft::AppendEntriesRequest;
-use openraft::vote::RaftLeaderId;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::{EntryPayload, LeaderId};
 use std::ops::Range;
 
 #[test]
@@ -129,7 +127,7 @@ fn append(cluster: &TestCluster, indexes: Range<u64>, committed: Option<u64>, co
         leader_commit: committed.map(leader_log_id),
     });
     let answer = send(cluster, body);
-    let is_accepted = matches!(answer, RaftResponse::Append(AppendResponse::Success));
+    let is_accepted = matches!(answer, RaftResponse::Append(AppendEntriesResponse::Success));
     assert!(is_accepted, "{answer:?}");
 }
 
@@ -158,10 +156,7 @@ fn a_log_is_compacted_after_a_later_snapshot_has_replaced_the_one_in_progress() 
     cluster.wait_until("the entries are applied", || cluster.state(0).applied_index == 2);
     // Now the replica begins a snapshot.
     cluster.rest(Duration::from_millis(100));
-    let meta = SnapshotMeta {
-        last_log_id: Some(leader_log_id(5)),
-        last_membership: StoredMembership::default(),
-    };
+    let meta = snapshot_meta(Some(leader_log_id(5)), StoredMembership::default());
     let (vote, bytes) = (leader_vote(), vec![0; 8]);
     let chunk = SnapshotChunk { vote, meta, total: 8, offset: 0, bytes };
     let answer = send(&cluster, RaftRequestBody::SnapshotChunk(chunk));
