@@ -68,7 +68,7 @@ jobs:
           sudo chown -R "$(id -u):$(id -g)" ~/.cache/pyralog ~/.cargo/registry
           cd ~/.cache/pyralog/checkout/target
           rm -rf debug/incremental test-results
-          find debug -maxdepth 2 -type f -executable ! -name '*.so' -delete
+          find debug -type f -executable ! -name '*.so' ! -name 'build?script?*' -delete
           du -sh ~/.cache/pyralog
       - uses: actions/cache/save@v4
         if: ${{ !cancelled() && steps.trim.outcome == 'success' }}

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
-/// The path of the binary: `PYRALOG_BIN`, or a file beside the running test.
+/// The path of the binary: `PYRALOG_BIN`, or a file in a folder above the running test.
 ///
 /// # Panics
 /// The binary does not exist.
@@ -13,16 +13,16 @@ pub fn path() -> PathBuf {
         return PathBuf::from(path);
     }
     let this = std::env::current_exe().expect("a process knows its executable");
-    // target/debug/deps/main-… or target/debug/pyralog-tools
+    // target/debug/build/PACKAGE/HASH/out/main-… or target/debug/pyralog-tools
     let found = this
         .ancestors()
         .skip(1)
-        .take(2)
+        .take(5)
         .map(|folder| folder.join("pyralog"))
         .find(|path| path.is_file());
     found.unwrap_or_else(|| {
         panic!(
-            "no `pyralog` beside {}: run `cargo build` first, or set PYRALOG_BIN",
+            "no `pyralog` in a folder above {}: run `cargo build` first, or set PYRALOG_BIN",
             this.display()
         )
     })
