@@ -316,7 +316,8 @@ impl BucketSettings {
             }
         };
         let gcs = self.endpoint().into_iter().fold(gcs, GoogleCloudStorageBuilder::with_base_url);
-        Ok(StoreBuilder::Gcs(gcs.with_bucket_name(name).into()))
+        // Batches belong to the JSON API, which a server or proxy for the XML API lacks.
+        Ok(StoreBuilder::Gcs(gcs.with_bucket_name(name).with_disable_bulk_delete(true).into()))
     }
 
     fn azure(

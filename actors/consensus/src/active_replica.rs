@@ -3,11 +3,13 @@
 use crate::client_requests::{LeadershipCheck, Proposal};
 use crate::election_signals::ElectionSignals;
 use crate::log_tail::LogTail;
-use crate::messages::{RaftRequestBody, RaftResponse, SnapshotChunk};
+use crate::messages::{AppendResponse, RaftRequestBody, RaftResponse, SnapshotChunk};
 use crate::network::PeerNetwork;
+use crate::pre_vote::vote_without_lease;
 use crate::raft_types::{LogId, Raft, RaftTypes, Snapshot, Vote};
 use openraft::LogIdOptionExt;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest};
+use openraft::rt::WatchReceiver;
 use pyralog_disk::RaftLog;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
@@ -32,7 +34,8 @@ pub(crate) struct ActiveReplica {
 
 pub(crate) struct IncomingSnapshot {
     vote: Vote,
-    id: String,
+    /// The last entry that it covers.
+    last: Option<LogId>,
     bytes: Vec<u8>,
 }
 
@@ -48,7 +51,7 @@ impl ActiveReplica {
             RaftRequestBody::Vote(request) => self.vote(request).await,
             RaftRequestBody::Append(request) => self.append(request).await,
             RaftRequestBody::SlowHeartbeat(request) => match self.append(request).await {
-                RaftResponse::Append(AppendEntriesResponse::Success)
+                RaftResponse::Append(AppendResponse::Success)
                     if self.network.transport.allows_slow_heartbeats() =>
                 {
                     self.signals().slow_heartbeats().accept(self.signals().now());
@@ -79,7 +82,7 @@ impl ActiveReplica {
         };
         let (vote, applied) = {
             let metrics = self.raft.metrics();
-            let metrics = metrics.borrow();
+            let metrics = metrics.borrow_watched();
             (metrics.vote, metrics.last_applied)
         };
         let Some(applied) = applied else { return false };
@@ -91,12 +94,14 @@ impl ActiveReplica {
         leader.leader_id >= vote.leader_id && ids.into_iter().any(differs)
     }
 
-    async fn vote(&self, request: VoteRequest<u64>) -> RaftResponse {
+    async fn vote(&self, request: VoteRequest<RaftTypes>) -> RaftResponse {
         if self.tail.lacks_required(request.last_log_id, self.signals().now()) {
             return RaftResponse::NotServing;
         }
         let Some(guard) = self.signals().begin_vote() else { return RaftResponse::NotServing };
-        let Ok(response) = self.raft.vote(request).await else { return RaftResponse::NotServing };
+        let Ok(response) = vote_without_lease(&self.raft, request).await else {
+            return RaftResponse::NotServing;
+        };
         if response.vote_granted {
             guard.record_granted_vote();
         }
@@ -119,15 +124,18 @@ impl ActiveReplica {
         if is_refused {
             request.entries.clear();
         }
-        let Ok(mut response) = self.raft.append_entries(request).await else {
-            return RaftResponse::NotServing;
+        let response = match self.raft.append_entries(request).await {
+            Ok(Ok(_)) if is_refused => {
+                let wait = self.network.timing.heartbeat_interval;
+                let _ = timeout(wait, self.tail.wait_for_room(&self.raft)).await;
+                AppendResponse::PartialSuccess(previous)
+            }
+            Ok(Ok(_)) => AppendResponse::Success,
+            Ok(Err(AppendError::Conflict { .. })) => AppendResponse::Conflict,
+            Ok(Err(AppendError::HigherVote(vote))) => AppendResponse::HigherVote(vote),
+            Err(_) => return RaftResponse::NotServing,
         };
-        if is_refused && response.is_success() {
-            let wait = self.network.timing.heartbeat_interval;
-            let _ = timeout(wait, self.tail.wait_for_room(&self.raft)).await;
-            response = AppendEntriesResponse::PartialSuccess(previous);
-        }
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(response, AppendResponse::HigherVote(_)) {
             guard.record_leader();
             // Only a leader sends entries, and only to members of its group.
             self.signals().set_inactive(None);
@@ -140,12 +148,11 @@ impl ActiveReplica {
         let Some(guard) = self.signals().begin_request() else { return RaftResponse::NotServing };
         let mut incoming = self.incoming_snapshot.lock().await;
         if offset == 0 {
-            let id = meta.snapshot_id.clone();
-            *incoming = Some(IncomingSnapshot { vote, id, bytes: Vec::new() });
+            *incoming = Some(IncomingSnapshot { vote, last: meta.last_log_id, bytes: Vec::new() });
         }
         let Some(received) = incoming.as_mut().filter(|received| {
             received.vote == vote
-                && received.id == meta.snapshot_id
+                && received.last == meta.last_log_id
                 && received.bytes.len() as u64 == offset
         }) else {
             return RaftResponse::NotServing;
@@ -159,7 +166,7 @@ impl ActiveReplica {
             return RaftResponse::NextChunk;
         }
         let machine = incoming.take().map(|received| received.bytes).unwrap_or_default();
-        let snapshot = Snapshot { meta, snapshot: Box::new(machine) };
+        let snapshot = Snapshot { meta, snapshot: machine };
         match self.raft.install_full_snapshot(vote, snapshot).await {
             Ok(response) => {
                 if response.vote == vote {

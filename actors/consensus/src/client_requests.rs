@@ -5,9 +5,14 @@ use crate::command_batch::CommandBatch;
 use crate::leader_changes::LeaderChanges;
 use crate::log_tail::LogTail;
 use crate::mutation::{ActiveMutation, RaftMutation};
-use crate::raft_types::{LogId, Raft};
-use crate::{ElectionTiming, RaftGroupError, RaftMember};
-use openraft::error::{CheckIsLeaderError, ClientWriteError, RaftError};
+use crate::raft_types::{LogId, Raft, RaftMetrics, RaftTypes};
+use crate::{ElectionTiming, RaftGroupError};
+use openraft::ServerState;
+use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
+use openraft::impls::ProgressResponder;
+use openraft::raft::ReadPolicy;
+use openraft::raft::linearizable_read::LinearizerOption;
+use openraft::rt::WatchReceiver;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::timeout;
@@ -30,6 +35,7 @@ type AnswerSender = oneshot::Sender<Result<Vec<u8>, RaftGroupError>>;
 /// Proposes the queued commands until the queue is closed.
 pub(crate) async fn run_proposals(
     raft: Raft,
+    timing: ElectionTiming,
     tail: LogTail,
     mut queue: mpsc::Receiver<Proposal>,
     changes: watch::Receiver<LeaderChanges>,
@@ -41,9 +47,13 @@ pub(crate) async fn run_proposals(
         if !tail.wait_for_room(&raft).await {
             return;
         }
+        wait_for_first_commit(&raft, timing).await;
         let (batch, replies) = take_batch(first, &mut queue);
         let appended = batch.appended().clone();
-        let Ok(written) = raft.client_write_ff(batch).await else { return };
+        let (responder, written) = ProgressResponder::complete_only();
+        if raft.client_write_ff(batch, Some(responder)).await.is_err() {
+            return;
+        }
         let changes = changes.clone();
         tokio::spawn(async move {
             let written = written.await;
@@ -59,6 +69,23 @@ pub(crate) async fn run_proposals(
             send_answers(replies, answers);
         });
     }
+}
+
+/// Waits while this replica leads and has applied no entry of its term. openraft refuses the
+/// proposals of a leader that no majority has answered yet.
+pub(crate) async fn wait_for_first_commit(raft: &Raft, timing: ElectionTiming) {
+    let is_over = |metrics: &RaftMetrics| {
+        metrics.state != ServerState::Leader || has_applied_own_term(metrics)
+    };
+    let mut metrics = raft.metrics();
+    if !is_over(&metrics.borrow_watched()) {
+        // After the timeout openraft decides.
+        let _ = timeout(timing.election_timeout * 2, metrics.wait_until(is_over)).await;
+    }
+}
+
+pub(crate) fn has_applied_own_term(metrics: &RaftMetrics) -> bool {
+    metrics.last_applied.is_some_and(|last| last.leader_id == metrics.vote.leader_id)
 }
 
 /// The error of a proposal that openraft has refused. If its entry was `appended`, waits until a later
@@ -105,20 +132,20 @@ fn send_answers(replies: Vec<AnswerSender>, answers: Result<Vec<Vec<u8>>, RaftGr
     }
 }
 
-type WriteError = ClientWriteError<u64, RaftMember>;
+type WriteError = ClientWriteError<RaftTypes>;
 
 fn write_error(error: WriteError) -> RaftGroupError {
     match error {
-        ClientWriteError::ForwardToLeader(to) => {
+        ClientWriteError::ForwardToLeader(to) | ClientWriteError::LogEntryDiscarded(to) => {
             RaftGroupError::NotLeader { leader: to.leader_node }
         }
-        ClientWriteError::ChangeMembershipError(error) => {
+        ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_) => {
             RaftGroupError::NotDone(error.to_string())
         }
     }
 }
 
-pub(crate) fn membership_error(error: RaftError<u64, WriteError>) -> RaftGroupError {
+pub(crate) fn membership_error(error: RaftError<RaftTypes, WriteError>) -> RaftGroupError {
     match error {
         RaftError::APIError(error) => write_error(error),
         RaftError::Fatal(error) => RaftGroupError::Unknown(error.to_string()),
@@ -142,15 +169,17 @@ pub(crate) async fn run_leadership_checks(
     while queue.recv_many(&mut checks, QUEUE_MAX).await > 0 {
         // This also waits until all committed entries are applied here. Without the timeout, a
         // leader that is cut off would wait for ever.
-        let confirmed = timeout(timing.election_timeout * 2, raft.ensure_linearizable()).await;
+        let wait = timing.election_timeout * 2;
+        let round = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(wait);
+        let confirmed = timeout(wait, raft.ensure_linearizable(round)).await;
         let term = match confirmed {
             _ if mutation.is(RaftMutation::LeadershipNotConfirmed) => {
-                Ok(raft.metrics().borrow().current_term)
+                Ok(raft.metrics().borrow_watched().current_term)
             }
             // The entry is of the current term: a leader waits for the first entry of its term.
-            Ok(confirmed) => confirmed
-                .map(|entry| entry.map_or(0, |entry| entry.leader_id.term))
-                .map_err(leadership_error),
+            Ok(confirmed) => {
+                confirmed.map(|entry| entry.committed_leader_id().term).map_err(leadership_error)
+            }
             Err(_) => Err(no_majority()),
         };
         for check in checks.drain(..) {
@@ -159,12 +188,14 @@ pub(crate) async fn run_leadership_checks(
     }
 }
 
-fn leadership_error(error: RaftError<u64, CheckIsLeaderError<u64, RaftMember>>) -> RaftGroupError {
+fn leadership_error(
+    error: RaftError<RaftTypes, LinearizableReadError<RaftTypes>>,
+) -> RaftGroupError {
     match error {
-        RaftError::APIError(CheckIsLeaderError::ForwardToLeader(to)) => {
+        RaftError::APIError(LinearizableReadError::ForwardToLeader(to)) => {
             RaftGroupError::NotLeader { leader: to.leader_node }
         }
-        RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_)) => no_majority(),
+        RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => no_majority(),
         RaftError::Fatal(error) => RaftGroupError::NotDone(error.to_string()),
     }
 }
@@ -176,7 +207,8 @@ fn no_majority() -> RaftGroupError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use openraft::LeaderId;
+    use crate::raft_types::LeaderId;
+    use openraft::vote::RaftLeaderId;
 
     /// Whether entry 5 of term 2 is refused by a replica that stops after it has applied this entry.
     async fn is_refused(term: u64, index: u64, mutation: Option<RaftMutation>) -> bool {

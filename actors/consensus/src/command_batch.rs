@@ -2,6 +2,7 @@
 
 use crate::codec::{BinaryFormat, ByteReader, InvalidEncoding, write_bytes};
 use crate::raft_types::LogId;
+use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 /// The longest command, in bytes.
@@ -40,6 +41,12 @@ impl CommandBatch {
 
     pub(crate) fn appended(&self) -> &AppendedEntry {
         &self.appended
+    }
+}
+
+impl fmt::Display for CommandBatch {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} bytes of commands", self.len())
     }
 }
 

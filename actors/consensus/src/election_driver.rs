@@ -6,10 +6,12 @@ use crate::log_tail::LogTail;
 use crate::messages::RaftRequestBody;
 use crate::mutation::{ActiveMutation, RaftMutation};
 use crate::network::PeerNetwork;
-use crate::pre_vote::{PreVote, reached_by_majority};
-use crate::raft_types::{LogId, Membership, Raft, StoredMembership, Vote};
+use crate::pre_vote::{PreVote, reached_by_majority, vote_without_lease};
+use crate::raft_types::{LogId, Membership, Raft, RaftTypes, StoredMembership, Vote};
 use openraft::ServerState;
+use openraft::metrics::RaftServerMetrics;
 use openraft::raft::VoteRequest;
+use openraft::rt::WatchReceiver;
 use pyralog_env::MonotonicTime;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -87,6 +89,7 @@ impl ElectionDriver {
                 let now = metrics.borrow_and_update();
                 (now.state, now.vote, now.current_leader, Arc::clone(&now.membership_config))
             };
+            let seen = (state, vote, leader);
             let membership = stored_membership.membership();
             self.connect_members(&stored_membership);
             if leader.is_some() {
@@ -122,8 +125,13 @@ impl ElectionDriver {
             }
             signals.set_quorum_lost(self.timer.has_lost_quorum());
             let wait = self.perform(now, &stored_membership, &mut actions);
+            // The metrics also change with each message of the leader.
+            let has_changed = |now: &RaftServerMetrics<RaftTypes>| {
+                (now.state, now.vote, now.current_leader) != seen
+                    || now.membership_config.log_id() != stored_membership.log_id()
+            };
             tokio::select! {
-                changed = metrics.changed() => if changed.is_err() { return },
+                changed = metrics.wait_until(has_changed) => if changed.is_err() { return },
                 () = connection_changed(&mut self.leader_connection) => {}
                 () = signals.changed() => {}
                 () = tokio::time::sleep(wait) => {}
@@ -215,7 +223,7 @@ impl ElectionDriver {
                     if may_reuse_term.swap(false, Ordering::AcqRel) {
                         skip_terms(&raft, tail.last()).await;
                     }
-                    drop(raft.trigger().elect().await);
+                    drop(raft.trigger().elect(false).await);
                 }
                 drop(lock);
             });
@@ -281,11 +289,11 @@ impl ElectionDriver {
 async fn skip_terms(raft: &Raft, last_log_id: Option<LogId>) {
     let (replica, term) = {
         let metrics = raft.metrics();
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         (metrics.id, metrics.current_term)
     };
     let vote = Vote::new(term + LOST_TERMS_MAX, replica);
-    drop(raft.vote(VoteRequest { vote, last_log_id }).await);
+    drop(vote_without_lease(raft, VoteRequest::new(vote, last_log_id)).await);
 }
 
 async fn connection_changed(connection: &mut Option<LeaderConnection>) {

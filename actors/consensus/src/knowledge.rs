@@ -13,8 +13,9 @@
 //! After a restart nobody knows whether the last entries of a log were committed. So for some
 //! time the replica votes only for candidates that have the last entry of the longest log.
 
+use crate::raft_types::LeaderId;
 use crate::raft_types::{LogId, Vote};
-use openraft::LeaderId;
+use openraft::vote::RaftLeaderId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -35,8 +36,11 @@ pub struct GroupKnowledge {
 impl GroupKnowledge {
     pub(crate) fn new(vote: Vote, committed: Option<LogId>, last: Option<LogId>) -> GroupKnowledge {
         let key = |LogId { leader_id: leader, index }| (leader.term, leader.node_id, index);
+        let LeaderId { term, node_id } = vote.leader_id;
         GroupKnowledge {
-            vote: (vote.leader_id.term, vote.leader_id.node_id),
+            // openraft starts with a vote for the replica itself in term 0. A replica that stored it
+            // would no longer be pristine.
+            vote: if term == 0 { (0, 0) } else { (term, node_id) },
             committed: committed.map(key),
             last: last.map(key),
         }
@@ -75,4 +79,15 @@ pub(crate) fn merge_into(knowledge: &watch::Sender<GroupKnowledge>, other: Group
         let before = std::mem::replace(knowledge, knowledge.merge(other));
         *knowledge != before
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_that_has_never_voted_knows_nothing() {
+        assert_eq!(GroupKnowledge::new(Vote::new(0, 7), None, None), GroupKnowledge::default());
+        assert_eq!(GroupKnowledge::new(Vote::new(1, 7), None, None).vote(), Vote::new(1, 7));
+    }
 }

@@ -42,7 +42,8 @@ impl LeaderChanges {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use openraft::LeaderId;
+    use crate::raft_types::LeaderId;
+    use openraft::vote::RaftLeaderId;
 
     /// Whether entry 5 of term 2 is lost, after entries with these terms were applied from index 1 on.
     fn is_lost_after(terms: &[u64], mutation: Option<RaftMutation>) -> Option<bool> {

@@ -15,8 +15,6 @@
 //! Only this crate uses openraft. Its timers are off: `election` decides instead. The formats on
 //! disk and between peers are this crate's own.
 
-#![allow(clippy::result_large_err, reason = "the error is openraft's, and ends the replica")]
-
 mod group_state;
 mod knowledge;
 

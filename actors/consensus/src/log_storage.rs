@@ -9,15 +9,15 @@ use crate::GroupKnowledge;
 use crate::codec::{InvalidEncoding, decode, encode};
 use crate::log_tail::LogTail;
 use crate::mutation::{ActiveMutation, RaftMutation};
-use crate::raft_types::{Entry, LogId, Membership, RaftTypes, STORAGE_VERSION, StorageError, Vote};
+use crate::raft_types::{
+    Entry, FIRST_ENTRY, LogId, Membership, NO_VOTE, RaftTypes, STORAGE_VERSION, Vote,
+};
 use crate::replica::CoreGuard;
-use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{EntryPayload, ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogReader};
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::{EntryPayload, LogIdOptionExt, LogState, OptionalSend};
 use pyralog_disk::{RaftLog, RaftLogError};
 use pyralog_meta::{RaftGroupData, RaftMetadata, RaftStoreChange};
-use std::fmt::Debug;
 use std::io;
-use std::ops::RangeBounds;
 use tokio::sync::watch;
 
 /// Far more terms than pass between a backup and its restoration.
@@ -26,7 +26,6 @@ pub(crate) const LOST_TERMS_MAX: u64 = 1_000;
 pub(crate) struct GroupLogStorage {
     storage: RaftLog,
     tail: LogTail,
-    vote: Option<Vote>,
     committed: Option<LogId>,
     deferred: DeferredChanges,
     /// The last index that the durable snapshot covers.
@@ -61,10 +60,10 @@ impl GroupLogStorage {
         let entries = stored.entries.1.iter().map(|bytes| decode::<Entry>(STORAGE_VERSION, bytes));
         let tail = LogTail::new(log_id(&stored.purged)?, entries.collect::<Result<_, _>>()?);
         tail.require(log_id(&stored.required)?);
+        tail.set_vote(vote);
         Ok(GroupLogStorage {
             storage,
             tail,
-            vote,
             committed: log_id(&stored.committed)?,
             deferred: DeferredChanges::default(),
             covered_index,
@@ -81,36 +80,36 @@ impl GroupLogStorage {
     pub(crate) fn knowledge(&self, snapshot_end: Option<LogId>) -> GroupKnowledge {
         let committed = self.committed.max(snapshot_end).max(self.tail.required());
         let last = self.tail.last().max(snapshot_end);
-        GroupKnowledge::new(self.vote.unwrap_or_default(), committed, last)
+        GroupKnowledge::new(self.tail.vote().unwrap_or(NO_VOTE), committed, last)
     }
 
     /// Stores what other replicas know and this one does not. Must be called before openraft
     /// starts.
-    pub(crate) async fn learn(&mut self, others: GroupKnowledge) -> Result<(), StorageError> {
+    pub(crate) async fn learn(&mut self, others: GroupKnowledge) -> io::Result<()> {
         let last = self.tail.last().max(self.tail.required());
         if let Some(committed) = others.committed().filter(|committed| last < Some(*committed)) {
             self.tail.require(Some(committed));
             let change = self.set_metadata(RaftMetadata::Required, encode_log_id(&committed));
             let written = self.write(change, RaftMutation::VoteNotDurable).await;
-            written.map_err(|error| storage_error(ErrorSubject::Vote, ErrorVerb::Write, error))?;
+            written.map_err(io::Error::other)?;
         }
-        match others.vote() > self.vote.unwrap_or_default() {
+        match others.vote() > self.tail.vote().unwrap_or(NO_VOTE) {
             true => self.save_vote(&others.vote()).await,
             false => Ok(()),
         }
     }
 
-    /// Writes the entry that openraft writes when it founds a group. Must be called before openraft
+    /// Writes the first entry of a group, which is the same on all its replicas. Must be called before openraft
     /// starts, and only for an empty log.
     pub(crate) async fn found(&mut self, membership: Membership) -> Result<(), RaftLogError> {
         let payload = EntryPayload::Membership(membership);
-        self.append_durably(vec![Entry { log_id: LogId::default(), payload }]).await
+        self.append_durably(vec![Entry { log_id: FIRST_ENTRY, payload }]).await
     }
 
     /// Sets a later term than any in which this replica may have led and forgotten it. Must be
     /// called before openraft starts.
-    pub(crate) async fn skip_lost_terms(&mut self, replica: u64) -> Result<(), StorageError> {
-        let term = self.vote.unwrap_or_default().leader_id.term;
+    pub(crate) async fn skip_lost_terms(&mut self, replica: u64) -> io::Result<()> {
+        let term = self.tail.vote().unwrap_or(NO_VOTE).leader_id.term;
         self.save_vote(&Vote::new(term + LOST_TERMS_MAX, replica)).await
     }
 
@@ -146,9 +145,9 @@ impl GroupLogStorage {
         changes
     }
 
-    /// Waits for the snapshot that replaces purged entries. openraft purges the entries that a
-    /// leader's snapshot covers while that snapshot is still being written. Later entries must
-    /// not become durable before it: after a power cut, the entries before them would be missing.
+    /// Waits for the snapshot that replaces purged entries. Later entries must not become durable
+    /// before it: after a power cut, the entries before them would be missing. openraft keeps this
+    /// order too, but its interface does not promise it.
     async fn wait_for_snapshot(&mut self) -> Result<(), RaftLogError> {
         if self.mutation.is(RaftMutation::EntriesBeforeSnapshot) {
             return Ok(());
@@ -175,28 +174,10 @@ fn encode_log_id(log_id: &LogId) -> Vec<u8> {
     encode(STORAGE_VERSION, log_id)
 }
 
-/// The error type that openraft expects. It stops the replica's core.
-pub(crate) fn storage_error(
-    subject: ErrorSubject<u64>,
-    verb: ErrorVerb,
-    error: impl Into<Box<dyn std::error::Error + Send + Sync>>,
-) -> StorageError {
-    StorageError::from_io_error(subject, verb, io::Error::other(error))
-}
-
-impl RaftLogReader<RaftTypes> for GroupLogStorage {
-    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
-        &mut self,
-        range: RB,
-    ) -> Result<Vec<Entry>, StorageError> {
-        self.tail.try_get_log_entries(range).await
-    }
-}
-
 impl RaftLogStorage<RaftTypes> for GroupLogStorage {
     type LogReader = LogTail;
 
-    async fn get_log_state(&mut self) -> Result<LogState<RaftTypes>, StorageError> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypes>> {
         let (last_purged_log_id, last_log_id) = (self.tail.purged(), self.tail.last());
         Ok(LogState { last_purged_log_id, last_log_id })
     }
@@ -205,51 +186,44 @@ impl RaftLogStorage<RaftTypes> for GroupLogStorage {
         self.tail()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        self.vote = Some(*vote);
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.tail.set_vote(Some(*vote));
         let change = self.set_metadata(RaftMetadata::Vote, encode(STORAGE_VERSION, vote));
         let written = self.write(change, RaftMutation::VoteNotDurable).await;
-        written.map_err(|error| storage_error(ErrorSubject::Vote, ErrorVerb::Write, error))
+        written.map_err(io::Error::other)
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        Ok(self.vote)
-    }
-
-    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
+    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         self.committed = committed;
         self.deferred.committed = committed;
         Ok(())
     }
 
-    async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
+    async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
         Ok(self.committed)
     }
 
-    async fn append<I>(
-        &mut self,
-        entries: I,
-        callback: LogFlushed<RaftTypes>,
-    ) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<RaftTypes>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().collect();
-        // openraft does nothing before the callback, so waiting here costs no time.
+        // Waiting here keeps the order of the writes, and no follower gets an entry that the leader lacks.
         let appended = self.append_durably(entries).await;
-        callback.log_io_completed(appended.map_err(io::Error::other));
+        callback.io_completed(appended.map_err(io::Error::other));
         Ok(())
     }
 
-    async fn truncate(&mut self, since: LogId) -> Result<(), StorageError> {
-        self.tail.truncate(since.index);
-        let change = RaftStoreChange::Truncate { group: self.storage.group(), from: since.index };
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        let from = last.next_index();
+        self.tail.truncate(from);
+        let change = RaftStoreChange::Truncate { group: self.storage.group(), from };
         let written = self.write(change, RaftMutation::EntriesNotDurable).await;
-        written.map_err(|error| storage_error(ErrorSubject::Logs, ErrorVerb::Delete, error))
+        written.map_err(io::Error::other)
     }
 
-    async fn purge(&mut self, upto: LogId) -> Result<(), StorageError> {
+    async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         self.tail.purge(upto);
         self.deferred.purged = Some(upto);
         Ok(())

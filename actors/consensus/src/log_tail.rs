@@ -9,11 +9,14 @@
 //! ```
 
 use crate::MESSAGE_BYTES_MAX;
-use crate::raft_types::{Entry, LogId, Membership, Raft, RaftMetrics, RaftTypes, StorageError};
-use openraft::{EntryPayload, LogIdOptionExt, OptionalSend, RaftLogReader};
+use crate::mutation::{ActiveMutation, RaftMutation};
+use crate::raft_types::{Entry, LogId, Membership, Raft, RaftMetrics, RaftTypes, Vote};
+use openraft::rt::WatchReceiver;
+use openraft::{EntryPayload, LogIdOptionExt, OptionalSend, RaftLogReader, ServerState};
 use pyralog_env::MonotonicTime;
 use std::collections::VecDeque;
 use std::fmt::Debug;
+use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -29,6 +32,8 @@ const ENTRY_OVERHEAD_BYTES: usize = 64;
 pub(crate) struct LogTail(Arc<Mutex<Entries>>);
 
 struct Entries {
+    /// openraft reads the vote from the reader of the log.
+    vote: Option<Vote>,
     /// The last entry that was removed from the front.
     purged: Option<LogId>,
     /// Without gaps.
@@ -46,12 +51,21 @@ impl LogTail {
         let bytes = entries.iter().map(bytes_of).sum();
         let entries = entries.into();
         LogTail(Arc::new(Mutex::new(Entries {
+            vote: None,
             purged,
             entries,
             bytes,
             required: None,
             preferred: None,
         })))
+    }
+
+    pub(crate) fn vote(&self) -> Option<Vote> {
+        self.lock().vote
+    }
+
+    pub(crate) fn set_vote(&self, vote: Option<Vote>) {
+        self.lock().vote = vote;
     }
 
     /// The last entry that was removed from the front.
@@ -186,15 +200,15 @@ impl RaftLogReader<RaftTypes> for LogTail {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<Entry>, StorageError> {
+    ) -> io::Result<Vec<Entry>> {
         Ok(self.range(range, usize::MAX))
     }
 
-    async fn limited_get_log_entries(
-        &mut self,
-        start: u64,
-        end: u64,
-    ) -> Result<Vec<Entry>, StorageError> {
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(self.vote())
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         Ok(self.range(start..end, MESSAGE_ENTRIES_BYTES_MAX))
     }
 }
@@ -224,15 +238,26 @@ pub(crate) struct LogCompaction {
     snapshot_triggered: Option<(Option<u64>, MonotonicTime)>,
     /// The last index up to which a purge was triggered.
     purge_triggered: Option<u64>,
+    /// This replica led at the last step.
+    has_led: bool,
+    mutation: ActiveMutation,
 }
 
 impl LogCompaction {
-    pub(crate) fn new(raft: Raft, tail: LogTail) -> LogCompaction {
-        LogCompaction { raft, tail, snapshot_triggered: None, purge_triggered: None }
+    pub(crate) fn new(raft: Raft, tail: LogTail, mutation: ActiveMutation) -> LogCompaction {
+        LogCompaction {
+            raft,
+            tail,
+            snapshot_triggered: None,
+            purge_triggered: None,
+            has_led: false,
+            mutation,
+        }
     }
 
     /// Must be called at every change of the metrics. Each heartbeat counts as a change.
     pub(crate) async fn step(&mut self, metrics: &RaftMetrics, now: MonotonicTime) {
+        self.resume_purge(metrics).await;
         let Some(upto) = self.tail.compact_upto() else { return };
         let snapshot = metrics.snapshot.index();
         // Errors mean that openraft has stopped, which the replica notices elsewhere.
@@ -249,6 +274,21 @@ impl LogCompaction {
                 self.snapshot_triggered = Some((snapshot, now));
                 let _ = self.raft.trigger().snapshot().await;
             }
+        }
+    }
+
+    /// A leader postpones a purge while it sends those entries. openraft does not resume it when the
+    /// leader becomes a follower, whose log would then stay full.
+    async fn resume_purge(&mut self, metrics: &RaftMetrics) {
+        let leads = metrics.state == ServerState::Leader;
+        if std::mem::replace(&mut self.has_led, leads)
+            && !leads
+            && !self.mutation.is(RaftMutation::PurgeNotResumed)
+            && let Some(upto) = self.purge_triggered
+            && metrics.purged.index() < Some(upto)
+        {
+            // openraft ignores the same index, and lowers this one to the end of the snapshot.
+            let _ = self.raft.trigger().purge_log(upto + 1).await;
         }
     }
 }
@@ -284,7 +324,8 @@ impl LogTail {
         if !self.is_full() {
             return false;
         }
-        let committed = raft.with_raft_state(|state| state.committed.index()).await;
+        let committed =
+            raft.with_raft_state(|state| state.local_committed().map(|last| last.index)).await;
         committed.is_ok_and(|committed| committed >= self.compact_upto())
     }
 

@@ -1,13 +1,14 @@
 //! Bootstrapping a group, and adding and removing members, one change at a time.
 
 use crate::active_replica::ActiveReplica;
-use crate::client_requests::membership_error;
+use crate::client_requests::{membership_error, wait_for_first_commit};
 use crate::election_signals::InactiveReason;
 use crate::group_state::replica_of;
 use crate::messages::RaftRequestBody;
 use crate::raft_types::{Membership, RaftMetrics};
 use crate::{RaftGroup, RaftGroupError, RaftGroupState, RaftMember};
-use openraft::error::InitializeError;
+use openraft::errors::InitializeError;
+use openraft::rt::WatchReceiver;
 use openraft::{ChangeMembers, LogIdOptionExt};
 use pyralog_model::StoreId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +41,7 @@ impl RaftGroup {
             Some(InitializeError::NotInMembers(_)) => {
                 not_done("this replica must be among the members")
             }
+            Some(InitializeError::InvalidMembership(error)) => not_done(&error.to_string()),
             None => RaftGroupError::Unknown("the replica stopped".to_owned()),
         })
     }
@@ -141,7 +143,7 @@ fn lock_membership(
 
 impl ActiveReplica {
     fn membership(&self) -> Membership {
-        self.raft.metrics().borrow().membership_config.membership().clone()
+        self.raft.metrics().borrow_watched().membership_config.membership().clone()
     }
 
     fn member(&self, replica: u64) -> Option<RaftMember> {
@@ -153,6 +155,7 @@ impl ActiveReplica {
         change: ChangeMembers<u64, RaftMember>,
         retain: bool,
     ) -> Result<(), RaftGroupError> {
+        wait_for_first_commit(&self.raft, self.network.timing).await;
         self.raft.change_membership(change, retain).await.map(drop).map_err(membership_error)
     }
 
@@ -179,8 +182,9 @@ impl ActiveReplica {
             matched.is_some() && matched.next_index() + CAUGHT_UP_ENTRIES > end && is_reachable()
         };
         let mut changes = self.raft.metrics();
-        let metrics = changes
-            .wait_for(|metrics| has_caught_up(metrics) || metrics.current_leader != Some(self.id));
+        let metrics = changes.wait_until(|metrics| {
+            has_caught_up(metrics) || metrics.current_leader != Some(self.id)
+        });
         match metrics.await.map(|metrics| metrics.current_leader == Some(self.id)) {
             Ok(true) => Ok(()),
             _ => Err(RaftGroupError::NotLeader { leader: None }),
@@ -195,7 +199,7 @@ impl ActiveReplica {
         let has_other_leader =
             |metrics: &RaftMetrics| metrics.current_leader.is_some_and(|leader| leader != self.id);
         let wait = self.network.timing.election_timeout * 5;
-        let leader = match timeout(wait, changes.wait_for(has_other_leader)).await {
+        let leader = match timeout(wait, changes.wait_until(has_other_leader)).await {
             Ok(Ok(metrics)) => metrics.current_leader,
             _ => None,
         };
@@ -207,7 +211,7 @@ impl ActiveReplica {
     pub(crate) async fn announce_resignation(&self) {
         let (vote, membership) = {
             let metrics = self.raft.metrics();
-            let metrics = metrics.borrow();
+            let metrics = metrics.borrow_watched();
             (metrics.vote, metrics.membership_config.membership().clone())
         };
         let wait = self.network.timing.heartbeat_interval;

@@ -6,7 +6,7 @@
 use crate::codec::{BinaryFormat, ByteReader, InvalidEncoding, decode, encode, write_bytes};
 use crate::network::MESSAGE_BYTES_MAX;
 use crate::raft_types::{Entry, LogId, RaftTypes, SnapshotMeta, Vote};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest, VoteResponse};
 
 /// A peer with another version does not answer.
 const MESSAGE_VERSION: u8 = 1;
@@ -23,7 +23,7 @@ pub(crate) struct RaftRequest {
 
 pub(crate) enum RaftRequestBody {
     /// Asks for a vote in an election.
-    Vote(VoteRequest<u64>),
+    Vote(VoteRequest<RaftTypes>),
     /// Sends entries. Without entries it is a heartbeat.
     Append(AppendEntriesRequest<RaftTypes>),
     SnapshotChunk(SnapshotChunk),
@@ -54,8 +54,8 @@ pub(crate) struct SnapshotChunk {
 pub(crate) enum RaftResponse {
     /// The replica does not take part, or is not the receiver of the request.
     NotServing,
-    Vote(VoteResponse<u64>),
-    Append(AppendEntriesResponse<u64>),
+    Vote(VoteResponse<RaftTypes>),
+    Append(AppendResponse),
     /// The next chunk can be sent.
     NextChunk,
     /// The snapshot is installed, unless this vote is higher than the leader's.
@@ -70,6 +70,38 @@ pub(crate) enum RaftResponse {
     },
     /// The heartbeat has succeeded, and the follower waits longer for the next one.
     SlowHeartbeatAccepted,
+}
+
+/// The answer of a follower to entries or to a heartbeat.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AppendResponse {
+    Success,
+    /// The follower has accepted the entries up to this one.
+    PartialSuccess(Option<LogId>),
+    /// The follower lacks the entry before those of the request.
+    Conflict,
+    HigherVote(Vote),
+}
+
+impl AppendResponse {
+    /// `previous` is the entry before those of the request, and `last` is its last one. Returns `None`
+    /// if the answer does not fit that request.
+    pub(crate) fn to_result(
+        self,
+        previous: Option<LogId>,
+        last: Option<LogId>,
+    ) -> Option<AppendResult<RaftTypes>> {
+        match self {
+            AppendResponse::Success => Some(Ok(last)),
+            AppendResponse::PartialSuccess(upto) => {
+                (previous..=last).contains(&upto).then_some(Ok(upto))
+            }
+            AppendResponse::Conflict => {
+                Some(Err(AppendError::Conflict { log_id: previous?, hint: None }))
+            }
+            AppendResponse::HigherVote(vote) => Some(Err(AppendError::HigherVote(vote))),
+        }
+    }
 }
 
 impl RaftRequest {
@@ -104,7 +136,7 @@ impl BinaryFormat for RaftRequest {
     fn write(&self, out: &mut Vec<u8>) {
         (self.group, self.to).write(out);
         match &self.body {
-            RaftRequestBody::Vote(VoteRequest { vote, last_log_id }) => {
+            RaftRequestBody::Vote(VoteRequest { vote, last_log_id, .. }) => {
                 0u8.write(out);
                 (*vote, *last_log_id).write(out);
             }
@@ -139,7 +171,7 @@ impl BinaryFormat for RaftRequest {
         let body = match u8::read(from)? {
             0 => {
                 let (vote, last_log_id) = <(Vote, Option<LogId>)>::read(from)?;
-                RaftRequestBody::Vote(VoteRequest { vote, last_log_id })
+                RaftRequestBody::Vote(VoteRequest::new(vote, last_log_id))
             }
             1 => RaftRequestBody::Append(AppendEntriesRequest::read(from)?),
             2 => {
@@ -182,13 +214,13 @@ impl BinaryFormat for RaftResponse {
                 1u8.write(out);
                 (*vote, (*vote_granted, *last_log_id)).write(out);
             }
-            RaftResponse::Append(AppendEntriesResponse::Success) => 2u8.write(out),
-            RaftResponse::Append(AppendEntriesResponse::PartialSuccess(upto)) => {
+            RaftResponse::Append(AppendResponse::Success) => 2u8.write(out),
+            RaftResponse::Append(AppendResponse::PartialSuccess(upto)) => {
                 3u8.write(out);
                 upto.write(out);
             }
-            RaftResponse::Append(AppendEntriesResponse::Conflict) => 4u8.write(out),
-            RaftResponse::Append(AppendEntriesResponse::HigherVote(vote)) => {
+            RaftResponse::Append(AppendResponse::Conflict) => 4u8.write(out),
+            RaftResponse::Append(AppendResponse::HigherVote(vote)) => {
                 5u8.write(out);
                 vote.write(out);
             }
@@ -219,10 +251,10 @@ impl BinaryFormat for RaftResponse {
                 let (vote_granted, last_log_id) = <(bool, Option<LogId>)>::read(from)?;
                 RaftResponse::Vote(VoteResponse { vote, vote_granted, last_log_id })
             }
-            2 => RaftResponse::Append(AppendEntriesResponse::Success),
-            3 => RaftResponse::Append(AppendEntriesResponse::PartialSuccess(Option::read(from)?)),
-            4 => RaftResponse::Append(AppendEntriesResponse::Conflict),
-            5 => RaftResponse::Append(AppendEntriesResponse::HigherVote(Vote::read(from)?)),
+            2 => RaftResponse::Append(AppendResponse::Success),
+            3 => RaftResponse::Append(AppendResponse::PartialSuccess(Option::read(from)?)),
+            4 => RaftResponse::Append(AppendResponse::Conflict),
+            5 => RaftResponse::Append(AppendResponse::HigherVote(Vote::read(from)?)),
             6 => RaftResponse::NextChunk,
             7 => RaftResponse::Installed(Vote::read(from)?),
             8 => RaftResponse::Acknowledged,

@@ -19,6 +19,8 @@ pub(crate) enum RaftMutation {
     LeadershipNotConfirmed,
     /// Start an election without a successful pre-vote.
     PreVoteIgnored,
+    /// Forget a postponed purge when the leadership ends.
+    PurgeNotResumed,
 }
 
 pyralog_model::active_mutation!(RaftMutation);

@@ -5,16 +5,18 @@
 
 use crate::election_signals::ElectionSignals;
 use crate::knowledge::merge_into;
-use crate::messages::{CHUNK_BYTES, RaftRequest, RaftRequestBody, RaftResponse, SnapshotChunk};
+use crate::messages::{
+    AppendResponse, CHUNK_BYTES, RaftRequest, RaftRequestBody, RaftResponse, SnapshotChunk,
+};
 use crate::raft_types::{RaftTypes, Snapshot, Vote};
 use crate::{ElectionTiming, GroupKnowledge, RaftMember};
 use futures::future::BoxFuture;
-use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse,
 };
-use openraft::{OptionalSend, RaftNetwork, RaftNetworkFactory};
+use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -105,9 +107,9 @@ impl RaftNetworkFactory<RaftTypes> for PeerNetwork {
     }
 }
 
-type CallError = RPCError<u64, RaftMember, RaftError<u64>>;
+type CallError = RPCError<RaftTypes>;
 
-fn unreachable() -> Unreachable {
+fn unreachable() -> Unreachable<RaftTypes> {
     Unreachable::new(&PeerUnreachable)
 }
 
@@ -173,18 +175,20 @@ impl PeerClient {
     }
 }
 
-impl RaftNetwork<RaftTypes> for PeerClient {
+impl RaftNetworkV2<RaftTypes> for PeerClient {
+    type SnapshotData = Vec<u8>;
+
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<RaftTypes>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, CallError> {
+    ) -> Result<AppendResult<RaftTypes>, CallError> {
         self.check_quorum().map_err(|_| unreachable())?;
         let ElectionTiming { election_timeout, heartbeat_interval } = self.network.timing;
         // After a lost heartbeat the next one must follow in time. Entries wait for a sync.
         let timeout =
             if request.entries.is_empty() { heartbeat_interval } else { election_timeout };
-        let own_vote = request.vote;
+        let (own_vote, previous, last) = (request.vote, request.prev_log_id, request.last_log_id());
         let body =
             match request.entries.is_empty() && self.network.transport.allows_slow_heartbeats() {
                 true => RaftRequestBody::SlowHeartbeat(request),
@@ -193,23 +197,24 @@ impl RaftNetwork<RaftTypes> for PeerClient {
         let response = self.call(body, timeout).await;
         let accepts = matches!(response, Ok(RaftResponse::SlowHeartbeatAccepted));
         self.network.signals.record_slow_answer(self.replica, accepts);
-        match response {
-            Ok(RaftResponse::SlowHeartbeatAccepted) => Ok(AppendEntriesResponse::Success),
-            Ok(RaftResponse::Append(AppendEntriesResponse::HigherVote(vote)))
+        let result = match response {
+            Ok(RaftResponse::SlowHeartbeatAccepted) => Some(Ok(last)),
+            Ok(RaftResponse::Append(AppendResponse::HigherVote(vote)))
                 if self.has_lost_vote(own_vote, vote) =>
             {
-                Err(unreachable().into())
+                None
             }
-            Ok(RaftResponse::Append(response)) => Ok(response),
-            _ => Err(unreachable().into()),
-        }
+            Ok(RaftResponse::Append(response)) => response.to_result(previous, last),
+            _ => None,
+        };
+        result.ok_or_else(|| unreachable().into())
     }
 
     async fn vote(
         &mut self,
-        request: VoteRequest<u64>,
+        request: VoteRequest<RaftTypes>,
         _: RPCOption,
-    ) -> Result<VoteResponse<u64>, CallError> {
+    ) -> Result<VoteResponse<RaftTypes>, CallError> {
         let own_last = request.last_log_id;
         // A vote may take long on a slow disk, and a late vote still counts.
         let timeout = self.network.timing.election_timeout * 10;
@@ -230,7 +235,7 @@ impl RaftNetwork<RaftTypes> for PeerClient {
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
-    ) -> Result<SnapshotResponse<u64>, StreamingError<RaftTypes, Fatal<u64>>> {
+    ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
         tokio::select! {
             closed = cancel => Err(closed.into()),
             sent = self.send_snapshot(vote, snapshot) => match sent {
@@ -240,7 +245,7 @@ impl RaftNetwork<RaftTypes> for PeerClient {
         }
     }
 
-    fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(self.network.timing.heartbeat_interval))
+    fn backoff(&self) -> Option<Backoff> {
+        Some(Backoff::new(std::iter::repeat(self.network.timing.heartbeat_interval)))
     }
 }

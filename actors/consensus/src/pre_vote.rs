@@ -15,10 +15,13 @@ use crate::active_replica::ActiveReplica;
 use crate::election_signals::InactiveReason;
 use crate::messages::{RaftRequestBody, RaftResponse};
 use crate::network::PeerNetwork;
-use crate::raft_types::{LogId, Membership, StoredMembership};
+use crate::raft_types::{LogId, Membership, Raft, RaftTypes, StoredMembership};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use openraft::ServerState;
+use openraft::errors::RaftError;
+use openraft::raft::{VoteRequest, VoteResponse};
+use openraft::rt::WatchReceiver;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -74,7 +77,7 @@ impl ActiveReplica {
     pub(crate) fn pre_vote(&self, candidate: u64, last: Option<LogId>) -> RaftResponse {
         let (state, membership) = {
             let metrics = self.raft.metrics();
-            let metrics = metrics.borrow();
+            let metrics = metrics.borrow_watched();
             (metrics.state, Arc::clone(&metrics.membership_config))
         };
         // A removed member does not get the entry that removes it. Without this answer it would
@@ -98,6 +101,19 @@ impl ActiveReplica {
             RaftResponse::PreVoteGranted
         }
     }
+}
+
+/// Passes the request for a vote to openraft, and lets it ignore the lease of the leader.
+///
+/// That lease never expires here. The pre-vote has shown that the leader is gone, so the request counts
+/// as a transfer of the leadership. No read relies on the lease.
+pub(crate) async fn vote_without_lease(
+    raft: &Raft,
+    request: VoteRequest<RaftTypes>,
+) -> Result<VoteResponse<RaftTypes>, RaftError<RaftTypes>> {
+    // The metrics show a vote only after it is durable.
+    let leader = raft.with_raft_state(|state| *state.vote_ref()).await?;
+    raft.vote(VoteRequest { leadership_transfer_from: Some(leader), ..request }).await
 }
 
 /// The greatest value that a majority of the voters has reached. During a change of the voters,

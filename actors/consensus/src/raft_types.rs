@@ -1,46 +1,51 @@
-//! openraft's types with our parameters, their binary format, and the async runtime.
+//! openraft's types with our parameters, and their binary format.
 //!
 //! `docs/formats.md` describes the format of what is stored and sent.
 
 use crate::RaftMember;
 use crate::codec::{BinaryFormat, ByteReader, InvalidEncoding};
 use crate::command_batch::{CommandAnswers, CommandBatch};
-use openraft::{AsyncRuntime, EntryPayload, LeaderId, OptionalSend, TokioRuntime};
+use crate::state_machine::GroupStateMachine;
+use openraft::EntryPayload;
 use pyralog_model::StoreId;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 openraft::declare_raft_types!(
-    /// The parameters of openraft. A snapshot is held in memory as the bytes of the state machine.
+    /// The parameters of openraft.
     pub(crate) RaftTypes:
         D = CommandBatch,
         R = CommandAnswers,
         NodeId = u64,
         Node = RaftMember,
-        SnapshotData = Vec<u8>,
-        AsyncRuntime = LongTimeoutRuntime,
 );
 
-pub(crate) type Raft = openraft::Raft<RaftTypes>;
-pub(crate) type Vote = openraft::Vote<u64>;
-pub(crate) type LogId = openraft::LogId<u64>;
-pub(crate) type Entry = openraft::Entry<RaftTypes>;
+pub(crate) type Raft = openraft::Raft<RaftTypes, GroupStateMachine>;
+pub(crate) type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
+pub(crate) type Vote = openraft::Vote<LeaderId>;
+pub(crate) type LogId = openraft::LogId<LeaderId>;
+pub(crate) type Entry = openraft::Entry<LeaderId, EntryPayload<CommandBatch, Membership>>;
 pub(crate) type Membership = openraft::Membership<u64, RaftMember>;
-pub(crate) type StoredMembership = openraft::StoredMembership<u64, RaftMember>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<u64, RaftMember>;
-pub(crate) type Snapshot = openraft::Snapshot<RaftTypes>;
-pub(crate) type StorageError = openraft::StorageError<u64>;
-pub(crate) type RaftMetrics = openraft::RaftMetrics<u64, RaftMember>;
+pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, Membership>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, Membership>;
+/// A snapshot is held in memory as the bytes of the state machine.
+pub(crate) type Snapshot = openraft::Snapshot<LeaderId, Membership, Vec<u8>>;
+pub(crate) type RaftMetrics = openraft::RaftMetrics<RaftTypes>;
+
+/// The vote of a replica that has never voted.
+pub(crate) const NO_VOTE: Vote = Vote { leader_id: NO_LEADER, committed: false };
+/// The id of the first entry of a group that needs no election to begin.
+pub(crate) const FIRST_ENTRY: LogId = LogId { leader_id: NO_LEADER, index: 0 };
+const NO_LEADER: LeaderId = LeaderId { term: 0, node_id: 0 };
 
 /// The version of votes, log ids, entries and snapshot metadata on disk.
 pub(crate) const STORAGE_VERSION: u8 = 1;
 
-impl BinaryFormat for LeaderId<u64> {
+impl BinaryFormat for LeaderId {
     fn write(&self, out: &mut Vec<u8>) {
         (self.term, self.node_id).write(out);
     }
-    fn read(from: &mut ByteReader<'_>) -> Result<LeaderId<u64>, InvalidEncoding> {
-        Ok(LeaderId::new(u64::read(from)?, u64::read(from)?))
+    fn read(from: &mut ByteReader<'_>) -> Result<LeaderId, InvalidEncoding> {
+        Ok(LeaderId { term: u64::read(from)?, node_id: u64::read(from)? })
     }
 }
 
@@ -88,11 +93,8 @@ impl BinaryFormat for Membership {
         let sets: Vec<BTreeSet<u64>> =
             Vec::<Vec<u64>>::read(from)?.into_iter().map(BTreeSet::from_iter).collect();
         let members = BTreeMap::from_iter(Vec::<(u64, RaftMember)>::read(from)?);
-        // For a voter that is no member, openraft would add a member without an address.
-        match sets.iter().flatten().all(|voter| members.contains_key(voter)) {
-            true => Ok(Membership::new(sets, members)),
-            false => Err(InvalidEncoding),
-        }
+        // This fails if a voter is no member.
+        Membership::new(sets, members).map_err(|_| InvalidEncoding)
     }
 }
 
@@ -140,83 +142,9 @@ impl BinaryFormat for SnapshotMeta {
         self.last_membership.write(out);
     }
     fn read(from: &mut ByteReader<'_>) -> Result<SnapshotMeta, InvalidEncoding> {
-        Ok(snapshot_meta(Option::read(from)?, StoredMembership::read(from)?))
-    }
-}
-
-/// The id of a snapshot follows from the last entry that it covers.
-pub(crate) fn snapshot_meta(
-    last_log_id: Option<LogId>,
-    last_membership: StoredMembership,
-) -> SnapshotMeta {
-    let snapshot_id = last_log_id.map_or_else(|| "empty".to_owned(), |last| last.to_string());
-    SnapshotMeta { last_log_id, last_membership, snapshot_id }
-}
-
-/// The shortest timeout that openraft can set.
-const TIMEOUT_MIN: Duration = Duration::from_secs(10);
-
-type Tokio = TokioRuntime;
-
-/// Tokio with long timeouts.
-///
-/// openraft gives a vote two thirds of the voters' lease. On a disk whose syncs take longer, no
-/// election would succeed. Our calls to peers have their own timeouts, which depend on what a
-/// call carries, so openraft's are extended until they have no effect.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct LongTimeoutRuntime;
-
-impl AsyncRuntime for LongTimeoutRuntime {
-    type JoinError = <Tokio as AsyncRuntime>::JoinError;
-    type JoinHandle<T: OptionalSend + 'static> = <Tokio as AsyncRuntime>::JoinHandle<T>;
-    type Sleep = <Tokio as AsyncRuntime>::Sleep;
-    type Instant = <Tokio as AsyncRuntime>::Instant;
-    type TimeoutError = <Tokio as AsyncRuntime>::TimeoutError;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = <Tokio as AsyncRuntime>::Timeout<R, T>;
-    type ThreadLocalRng = <Tokio as AsyncRuntime>::ThreadLocalRng;
-    type OneshotSender<T: OptionalSend> = <Tokio as AsyncRuntime>::OneshotSender<T>;
-    type OneshotReceiverError = <Tokio as AsyncRuntime>::OneshotReceiverError;
-    type OneshotReceiver<T: OptionalSend> = <Tokio as AsyncRuntime>::OneshotReceiver<T>;
-
-    fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>
-    where
-        T: Future + OptionalSend + 'static,
-        T::Output: OptionalSend + 'static,
-    {
-        Tokio::spawn(future)
-    }
-
-    fn sleep(duration: Duration) -> Self::Sleep {
-        Tokio::sleep(duration)
-    }
-
-    fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        Tokio::sleep_until(deadline)
-    }
-
-    fn timeout<R, F: Future<Output = R> + OptionalSend>(
-        duration: Duration,
-        future: F,
-    ) -> Self::Timeout<R, F> {
-        Tokio::timeout(duration.max(TIMEOUT_MIN), future)
-    }
-
-    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
-        deadline: Self::Instant,
-        future: F,
-    ) -> Self::Timeout<R, F> {
-        Tokio::timeout_at(deadline, future)
-    }
-
-    fn is_panic(error: &Self::JoinError) -> bool {
-        Tokio::is_panic(error)
-    }
-
-    fn thread_rng() -> Self::ThreadLocalRng {
-        Tokio::thread_rng()
-    }
-
-    fn oneshot<T: OptionalSend>() -> (Self::OneshotSender<T>, Self::OneshotReceiver<T>) {
-        Tokio::oneshot()
+        Ok(SnapshotMeta {
+            last_log_id: Option::read(from)?,
+            last_membership: StoredMembership::read(from)?,
+        })
     }
 }

@@ -5,16 +5,16 @@
 use crate::codec::{decode, encode};
 use crate::command_batch::CommandAnswers;
 use crate::leader_changes::LeaderChanges;
-use crate::log_storage::storage_error;
 use crate::raft_types::{
-    Entry, LogId, RaftTypes, STORAGE_VERSION, Snapshot, SnapshotMeta, StorageError,
-    StoredMembership, snapshot_meta,
+    LogId, RaftTypes, STORAGE_VERSION, Snapshot, SnapshotMeta, StoredMembership,
 };
 use crate::replica::CoreGuard;
-use openraft::storage::RaftStateMachine;
-use openraft::{EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder};
+use futures::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use pyralog_disk::{RaftLog, RaftLogError};
 use pyralog_meta::RaftSnapshot;
+use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::watch;
 
@@ -107,33 +107,22 @@ impl SnapshotStorage {
     }
 }
 
-type AnyError = Box<dyn std::error::Error + Send + Sync>;
-
-fn write_error(error: impl Into<AnyError>) -> StorageError {
-    storage_error(ErrorSubject::Snapshot(None), ErrorVerb::Write, error)
-}
-
-fn read_error(error: impl Into<AnyError>) -> StorageError {
-    storage_error(ErrorSubject::Snapshot(None), ErrorVerb::Read, error)
-}
-
 impl RaftStateMachine<RaftTypes> for GroupStateMachine {
+    type SnapshotData = Vec<u8>;
     type SnapshotBuilder = GroupSnapshotBuilder;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         Ok((self.last_applied, self.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<CommandAnswers>, StorageError>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<RaftTypes>>> + Unpin + OptionalSend,
     {
-        let mut answers = Vec::new();
-        for entry in entries {
+        while let Some((entry, responder)) = entries.try_next().await? {
             self.last_applied = Some(entry.log_id);
             self.leader_changes.send_if_modified(|changes| changes.record(entry.log_id));
-            answers.push(match entry.payload {
+            let answers = match entry.payload {
                 EntryPayload::Blank => CommandAnswers::new(),
                 EntryPayload::Normal(batch) => {
                     let machine = self.machine();
@@ -143,29 +132,27 @@ impl RaftStateMachine<RaftTypes> for GroupStateMachine {
                     self.membership = StoredMembership::new(self.last_applied, membership);
                     CommandAnswers::new()
                 }
-            });
+            };
+            if let Some(responder) = responder {
+                responder.send(answers);
+            }
         }
-        Ok(answers)
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> GroupSnapshotBuilder {
-        let meta = snapshot_meta(self.last_applied, self.membership.clone());
+        let meta = SnapshotMeta {
+            last_log_id: self.last_applied,
+            last_membership: self.membership.clone(),
+        };
         let encode_machine = Mutex::new(Some(self.machine().snapshot()));
         GroupSnapshotBuilder { meta, encode_machine, snapshots: self.snapshots.clone() }
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Vec<u8>>, StorageError> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta,
-        snapshot: Box<Vec<u8>>,
-    ) -> Result<(), StorageError> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Vec<u8>) -> io::Result<()> {
         let mut machine = (self.factory)();
-        machine.restore(&snapshot).map_err(write_error)?;
-        self.snapshots.save(meta, *snapshot).await.map_err(write_error)?;
+        machine.restore(&snapshot).map_err(io::Error::other)?;
+        self.snapshots.save(meta, snapshot).await.map_err(io::Error::other)?;
         self.machine = Mutex::new(machine);
         self.last_applied = meta.last_log_id;
         self.leader_changes
@@ -174,11 +161,11 @@ impl RaftStateMachine<RaftTypes> for GroupStateMachine {
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
-        let stored = self.snapshots.storage.snapshot().await.map_err(read_error)?;
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        let stored = self.snapshots.storage.snapshot().await.map_err(io::Error::other)?;
         let Some(RaftSnapshot { metadata, machine, .. }) = stored else { return Ok(None) };
-        let meta = decode(STORAGE_VERSION, &metadata).map_err(read_error)?;
-        Ok(Some(Snapshot { meta, snapshot: Box::new(machine) }))
+        let meta = decode(STORAGE_VERSION, &metadata).map_err(io::Error::other)?;
+        Ok(Some(Snapshot { meta, snapshot: machine }))
     }
 }
 
@@ -190,12 +177,14 @@ pub(crate) struct GroupSnapshotBuilder {
 }
 
 impl RaftSnapshotBuilder<RaftTypes> for GroupSnapshotBuilder {
-    async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
+    type SnapshotData = Vec<u8>;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let encode = self.encode_machine.get_mut().unwrap_or_else(PoisonError::into_inner).take();
-        let encode = encode.ok_or_else(|| write_error("it was written already"))?;
+        let encode = encode.ok_or_else(|| io::Error::other("it was written already"))?;
         // A large state takes long to encode, and must not delay elections.
-        let machine = tokio::task::spawn_blocking(encode).await.map_err(write_error)?;
-        let machine = self.snapshots.save(&self.meta, machine).await.map_err(write_error)?;
-        Ok(Snapshot { meta: self.meta.clone(), snapshot: Box::new(machine) })
+        let machine = tokio::task::spawn_blocking(encode).await.map_err(io::Error::other)?;
+        let machine = self.snapshots.save(&self.meta, machine).await.map_err(io::Error::other)?;
+        Ok(Snapshot { meta: self.meta.clone(), snapshot: machine })
     }
 }

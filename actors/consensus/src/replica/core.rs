@@ -2,7 +2,9 @@
 
 use super::{RaftReplicaArguments, RaftReplicaMessage};
 use crate::active_replica::ActiveReplica;
-use crate::client_requests::{QUEUE_MAX, run_leadership_checks, run_proposals};
+use crate::client_requests::{
+    QUEUE_MAX, has_applied_own_term, run_leadership_checks, run_proposals,
+};
 use crate::codec::encode;
 use crate::election_driver::ElectionDriver;
 use crate::election_signals::{ElectionSignals, InactiveReason};
@@ -10,14 +12,16 @@ use crate::log_storage::GroupLogStorage;
 use crate::log_tail::{LogCompaction, LogTail};
 use crate::network::PeerNetwork;
 use crate::raft_types::{
-    LogId, Membership, Raft, RaftMetrics, STORAGE_VERSION, StoredMembership, Vote, snapshot_meta,
+    FIRST_ENTRY, LogId, Membership, Raft, RaftMetrics, STORAGE_VERSION, SnapshotMeta,
+    StoredMembership,
 };
 use crate::state_machine::GroupStateMachine;
 use crate::{
     GroupKnowledge, RaftGroupState, RaftMember, RaftMemberState, RaftRole, ReplicaAdmission,
 };
+use openraft::rt::WatchReceiver;
 use openraft::storage::RaftStateMachine;
-use openraft::{Config, LogIdOptionExt, ServerState, SnapshotPolicy};
+use openraft::{Config, LogIdOptionExt, ServerState, SnapshotPolicy, StepDownPolicy};
 use pyralog_disk::RaftLog;
 use pyralog_meta::{RaftGroupData, RaftSnapshot, RaftStoreChange};
 use ractor::{ActorProcessingErr, ActorRef};
@@ -108,9 +112,12 @@ async fn save_initial_snapshot(
     storage: &RaftLog,
     machine: Vec<u8>,
 ) -> Result<RaftSnapshot, ActorProcessingErr> {
-    let first = LogId::default();
+    let first = FIRST_ENTRY;
     let membership = StoredMembership::new(Some(first), membership_of(std::slice::from_ref(me)));
-    let metadata = encode(STORAGE_VERSION, &snapshot_meta(Some(first), membership));
+    let metadata = encode(
+        STORAGE_VERSION,
+        &SnapshotMeta { last_log_id: Some(first), last_membership: membership },
+    );
     let snapshot = RaftSnapshot { index: first.index, metadata, machine };
     storage.save_snapshot(&snapshot).await?;
     Ok(snapshot)
@@ -121,6 +128,7 @@ fn membership_of(members: &[RaftMember]) -> Membership {
     let voters: BTreeSet<u64> = members.iter().map(RaftMember::replica).collect();
     let members = members.iter().map(|member| (member.replica(), member.clone()));
     Membership::new(vec![voters], members.collect::<BTreeMap<u64, RaftMember>>())
+        .expect("each voter is a member")
 }
 
 /// openraft and its tasks. They stop soon after this is dropped.
@@ -168,11 +176,18 @@ impl RunningCore {
             elections.skip_terms_in_first_election();
         }
         tasks.spawn(elections.run());
-        tasks.spawn(run_proposals(raft.clone(), tail.clone(), proposal_queue, changes, mutation));
+        tasks.spawn(run_proposals(
+            raft.clone(),
+            *timing,
+            tail.clone(),
+            proposal_queue,
+            changes,
+            mutation,
+        ));
         tasks.spawn(run_leadership_checks(raft.clone(), *timing, check_queue, mutation));
         let (state, followed) = (group.0.state.clone(), Arc::clone(&replica));
         tasks.spawn(async move {
-            let compaction = LogCompaction::new(raft, tail);
+            let compaction = LogCompaction::new(raft, tail, mutation);
             let reason = publish_state(followed, state, compaction, covered_index, learned).await;
             let _ = actor.cast(RaftReplicaMessage::CoreEnded(reason));
         });
@@ -188,7 +203,7 @@ impl RunningCore {
     /// Stops openraft. A leader first tells the others to elect another one.
     pub(super) async fn stop(self) {
         let raft = &self.replica.raft;
-        if raft.metrics().borrow().state == ServerState::Leader {
+        if raft.metrics().borrow_watched().state == ServerState::Leader {
             self.replica.announce_resignation().await;
         }
         if tokio::time::timeout(STOP_TIMEOUT, raft.shutdown()).await.is_err() {
@@ -201,10 +216,10 @@ fn raft_config() -> Config {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     Config {
         cluster_name: "pyralog".to_owned(),
-        // The maximum is also a lease during which openraft refuses votes. The pre-vote has
-        // better information about the leader, so this lease is as short as possible.
-        election_timeout_min: 1,
-        election_timeout_max: 2,
+        // The maximum is also a lease. A leader refuses proposals after it, and voters refuse votes during
+        // it. The pre-vote has better information about the leader; see `vote_without_lease`.
+        election_timeout_min: millis(NEVER * 2),
+        election_timeout_max: millis(NEVER * 3),
         heartbeat_interval: millis(NEVER),
         install_snapshot_timeout: millis(NEVER),
         max_payload_entries: MESSAGE_ENTRIES_MAX,
@@ -213,6 +228,13 @@ fn raft_config() -> Config {
         enable_tick: false,
         enable_heartbeat: false,
         enable_elect: false,
+        enable_leader_restore: Some(false),
+        // That would need a transfer of the leadership. A leader resigns before it is removed.
+        removed_leader_step_down: StepDownPolicy::Never,
+        // The followers write one entry while the leader writes the next one.
+        broadcast_submitted_on_append: Some(true),
+        // A follower whose disk went back must not take its leader down.
+        allow_log_reversion: Some(true),
         ..Config::default()
     }
 }
@@ -275,8 +297,6 @@ fn group_state(
 ) -> RaftGroupState {
     let membership = metrics.membership_config.membership();
     let last_applied = metrics.last_applied;
-    let has_applied_own_term =
-        last_applied.is_some_and(|last| last.leader_id == metrics.vote.leader_id);
     let role = match metrics.state {
         _ if is_removed => RaftRole::Away,
         ServerState::Learner => RaftRole::Learner,
@@ -288,9 +308,9 @@ fn group_state(
     let quorum_lost = role == RaftRole::Leader && quorum_lost;
     RaftGroupState {
         opened: true,
-        pristine: metrics.last_log_index.is_none() && metrics.vote == Vote::default(),
+        pristine: metrics.last_log_index.is_none() && metrics.current_term == 0,
         role,
-        ready: role == RaftRole::Leader && has_applied_own_term && !quorum_lost,
+        ready: role == RaftRole::Leader && has_applied_own_term(metrics) && !quorum_lost,
         quorum_lost,
         term: metrics.current_term,
         leader: metrics.current_leader.and_then(|leader| membership.get_node(&leader).cloned()),

@@ -4,12 +4,14 @@
 use super::node::member;
 use crate::codec::{BinaryFormat, decode, encode};
 use crate::command_batch::CommandBatch;
-use crate::messages::{RaftRequest, RaftRequestBody, RaftResponse, SnapshotChunk};
+use crate::messages::{AppendResponse, RaftRequest, RaftRequestBody, RaftResponse, SnapshotChunk};
+use crate::raft_types::LeaderId;
 use crate::raft_types::{
-    Entry, LogId, Membership, STORAGE_VERSION, SnapshotMeta, StoredMembership, Vote, snapshot_meta,
+    Entry, LogId, Membership, STORAGE_VERSION, SnapshotMeta, StoredMembership, Vote,
 };
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
-use openraft::{EntryPayload, LeaderId};
+use openraft::EntryPayload;
+use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
+use openraft::vote::RaftLeaderId;
 use pyralog_env::Entropy;
 use pyralog_env::sim::SimEntropy;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,13 +20,13 @@ fn log_id() -> LogId {
     LogId::new(LeaderId::new(3, 2), 300)
 }
 
-fn entry(payload: EntryPayload<crate::raft_types::RaftTypes>) -> Entry {
+fn entry(payload: EntryPayload<CommandBatch, Membership>) -> Entry {
     Entry { log_id: log_id(), payload }
 }
 
 fn membership() -> Membership {
     let members = BTreeMap::from([(1, member(1)), (2, member(2))]);
-    Membership::new(vec![BTreeSet::from([1]), BTreeSet::from([1, 2])], members)
+    Membership::new(vec![BTreeSet::from([1]), BTreeSet::from([1, 2])], members).unwrap()
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -61,7 +63,10 @@ fn stored_values_have_the_documented_format() {
     check(&batch, &format!("01 {LOG_ID} 01 0a000000 02000000 6162 00000000"));
     let members = entry(EntryPayload::Membership(membership()));
     check(&members, &format!("01 {LOG_ID} 02 {MEMBERSHIP}"));
-    let meta = snapshot_meta(Some(log_id()), StoredMembership::new(None, membership()));
+    let meta = SnapshotMeta {
+        last_log_id: Some(log_id()),
+        last_membership: StoredMembership::new(None, membership()),
+    };
     check(&meta, &format!("01 01 {LOG_ID} 00 {MEMBERSHIP}"));
     check(&SnapshotMeta::default(), "01 00 00 00000000 00000000");
 }
@@ -77,10 +82,13 @@ fn messages() -> Vec<Vec<u8>> {
         ],
         leader_commit: None,
     };
-    let meta = snapshot_meta(Some(log_id()), StoredMembership::new(None, membership()));
+    let meta = SnapshotMeta {
+        last_log_id: Some(log_id()),
+        last_membership: StoredMembership::new(None, membership()),
+    };
     let chunk = SnapshotChunk { vote, meta, total: 900, offset: 7, bytes: vec![5; 20] };
     let bodies = [
-        RaftRequestBody::Vote(VoteRequest { vote, last_log_id: Some(log_id()) }),
+        RaftRequestBody::Vote(VoteRequest::new(vote, Some(log_id()))),
         RaftRequestBody::Append(append.clone()),
         RaftRequestBody::SlowHeartbeat(append),
         RaftRequestBody::SnapshotChunk(chunk),
@@ -95,10 +103,10 @@ fn responses() -> Vec<Vec<u8>> {
     let responses = [
         RaftResponse::NotServing,
         RaftResponse::Vote(VoteResponse::new(vote, Some(log_id()), true)),
-        RaftResponse::Append(AppendEntriesResponse::Success),
-        RaftResponse::Append(AppendEntriesResponse::PartialSuccess(Some(log_id()))),
-        RaftResponse::Append(AppendEntriesResponse::Conflict),
-        RaftResponse::Append(AppendEntriesResponse::HigherVote(vote)),
+        RaftResponse::Append(AppendResponse::Success),
+        RaftResponse::Append(AppendResponse::PartialSuccess(Some(log_id()))),
+        RaftResponse::Append(AppendResponse::Conflict),
+        RaftResponse::Append(AppendResponse::HigherVote(vote)),
         RaftResponse::NextChunk,
         RaftResponse::Installed(vote),
         RaftResponse::Acknowledged,

@@ -5,11 +5,15 @@ use super::command_history::SLOW;
 use super::node::member;
 use super::*;
 use crate::command_batch::CommandBatch;
-use crate::messages::{RaftRequest, RaftRequestBody, RaftResponse, SnapshotChunk};
-use crate::raft_types::{Entry, LogId, StoredMembership, Vote, snapshot_meta};
+use crate::log_tail::LogTail;
+use crate::messages::{AppendResponse, RaftRequest, RaftRequestBody, RaftResponse, SnapshotChunk};
+use crate::mutation::RaftMutation;
+use crate::raft_types::LeaderId;
+use crate::raft_types::{Entry, LogId, SnapshotMeta, StoredMembership, Vote};
 use crate::{RaftGroupError, RaftGroupId, RaftRole};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use openraft::{EntryPayload, LeaderId};
+use openraft::EntryPayload;
+use openraft::raft::AppendEntriesRequest;
+use openraft::vote::RaftLeaderId;
 use std::ops::Range;
 
 #[test]
@@ -127,7 +131,7 @@ fn append(cluster: &TestCluster, indexes: Range<u64>, committed: Option<u64>, co
         leader_commit: committed.map(leader_log_id),
     });
     let answer = send(cluster, body);
-    let is_accepted = matches!(answer, RaftResponse::Append(AppendEntriesResponse::Success));
+    let is_accepted = matches!(answer, RaftResponse::Append(AppendResponse::Success));
     assert!(is_accepted, "{answer:?}");
 }
 
@@ -156,7 +160,10 @@ fn a_log_is_compacted_after_a_later_snapshot_has_replaced_the_one_in_progress() 
     cluster.wait_until("the entries are applied", || cluster.state(0).applied_index == 2);
     // Now the replica begins a snapshot.
     cluster.rest(Duration::from_millis(100));
-    let meta = snapshot_meta(Some(leader_log_id(5)), StoredMembership::default());
+    let meta = SnapshotMeta {
+        last_log_id: Some(leader_log_id(5)),
+        last_membership: StoredMembership::default(),
+    };
     let (vote, bytes) = (leader_vote(), vec![0; 8]);
     let chunk = SnapshotChunk { vote, meta, total: 8, offset: 0, bytes };
     let answer = send(&cluster, RaftRequestBody::SnapshotChunk(chunk));
@@ -167,6 +174,42 @@ fn a_log_is_compacted_after_a_later_snapshot_has_replaced_the_one_in_progress() 
         append(&cluster, 9..9, Some(8), 1);
         cluster.state(0).applied_index == 8 && !log_is_full(&cluster)
     });
+}
+
+/// A leader keeps the entries that it is still sending to a silent follower.
+/// Returns the cluster and the log of that leader, which has resigned.
+fn resign_with_postponed_purge(mutation: Option<RaftMutation>) -> (TestCluster, LogTail) {
+    let mut cluster = TestCluster::new(3, 6, mutation);
+    cluster.bootstrap();
+    cluster.propose(1);
+    let old = cluster.leader();
+    let group = cluster.nodes[old].group();
+    let tail = group.replica().unwrap().tail.clone();
+    cluster.network.cut_off(&cluster.nodes[(old + 1) % 3].member, &cluster.members());
+    for _ in 0..3 {
+        let command = vec![0; crate::COMMAND_BYTES_MAX];
+        cluster.clients.block_on(group.propose(command, super::TIMEOUT)).unwrap();
+    }
+    cluster.clients.block_on(group.resign());
+    (cluster, tail)
+}
+
+#[test]
+fn a_former_leader_purges_the_entries_that_it_kept_for_a_follower() {
+    let (cluster, tail) = resign_with_postponed_purge(None);
+    cluster.wait_until("its log is compacted", || !tail.is_full());
+    cluster.propose(2);
+}
+
+/// On a slow machine the call to the follower can time out first, which ends the postponement.
+#[test]
+fn a_forgotten_purge_is_detected() {
+    let stays_full = |_| {
+        let (cluster, tail) = resign_with_postponed_purge(Some(RaftMutation::PurgeNotResumed));
+        cluster.rest(Duration::from_secs(2));
+        tail.is_full()
+    };
+    assert!((0..10).any(stays_full), "not detected");
 }
 
 #[test]

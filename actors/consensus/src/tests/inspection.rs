@@ -4,10 +4,12 @@ use super::node::member;
 use crate::codec::encode;
 use crate::command_batch::CommandBatch;
 use crate::inspection::{RaftEntryContent, RaftGroupView};
+use crate::raft_types::LeaderId;
 use crate::raft_types::{
-    Entry, LogId, Membership, RaftTypes, STORAGE_VERSION, StoredMembership, Vote, snapshot_meta,
+    Entry, LogId, Membership, STORAGE_VERSION, SnapshotMeta, StoredMembership, Vote,
 };
-use openraft::{EntryPayload, LeaderId};
+use openraft::EntryPayload;
+use openraft::vote::RaftLeaderId;
 use pyralog_meta::{RaftGroupData, RaftSnapshot};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,16 +19,19 @@ fn log_id(index: u64) -> LogId {
 
 fn membership(voters: &[u64]) -> Membership {
     let members = BTreeMap::from([(1, member(1)), (2, member(2))]);
-    Membership::new(vec![voters.iter().copied().collect::<BTreeSet<_>>()], members)
+    Membership::new(vec![voters.iter().copied().collect::<BTreeSet<_>>()], members).unwrap()
 }
 
-fn entry(index: u64, payload: EntryPayload<RaftTypes>) -> Vec<u8> {
+fn entry(index: u64, payload: EntryPayload<CommandBatch, Membership>) -> Vec<u8> {
     encode(STORAGE_VERSION, &Entry { log_id: log_id(index), payload })
 }
 
 /// A snapshot up to 4, the entries 3 to 6, and 5 as the committed index.
 fn stored(voters: &[u64]) -> RaftGroupData {
-    let metadata = snapshot_meta(Some(log_id(4)), StoredMembership::new(None, membership(&[1])));
+    let metadata = SnapshotMeta {
+        last_log_id: Some(log_id(4)),
+        last_membership: StoredMembership::new(None, membership(&[1])),
+    };
     let batch = CommandBatch::new([&b"ab"[..], b"c"].into_iter());
     RaftGroupData {
         vote: Some(encode(

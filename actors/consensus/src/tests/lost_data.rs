@@ -5,20 +5,21 @@ use super::cluster::{TIMING, TestCluster};
 use super::node::member;
 use super::*;
 use crate::election_signals::ElectionSignals;
-use crate::messages::{RaftRequest, RaftRequestBody, RaftResponse};
+use crate::messages::{AppendResponse, RaftRequest, RaftRequestBody, RaftResponse};
 use crate::mutation::RaftMutation;
 use crate::network::PeerNetwork;
+use crate::raft_types::LeaderId;
 use crate::raft_types::{LogId, Vote};
 use crate::{
     GroupKnowledge, PeerUnreachable, RaftGroupId, RaftMember, RaftRole, RaftTransport,
     ReplicaAdmission,
 };
 use futures::future::BoxFuture;
-use openraft::LeaderId;
-use openraft::RaftNetwork;
+use openraft::RaftNetworkV2;
 use openraft::network::RPCOption;
+use openraft::raft::AppendEntriesRequest;
 use openraft::raft::VoteRequest;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::vote::RaftLeaderId;
 use pyralog_env::{Disk, RealClock};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -167,7 +168,7 @@ fn votes_again(mutation: Option<RaftMutation>) -> bool {
     cluster.nodes[0].group().admit(ReplicaAdmission::AllAnswered);
     cluster.wait_until("it takes part", || cluster.state(0).role != RaftRole::Away);
     let last_log_id = Some(LogId::new(LeaderId::new(50, candidate), 1_000));
-    let body = RaftRequestBody::Vote(VoteRequest { vote: Vote::new(55, candidate), last_log_id });
+    let body = RaftRequestBody::Vote(VoteRequest::new(Vote::new(55, candidate), last_log_id));
     let request = RaftRequest { group: RaftGroupId::OBELISKS.0, to: me, body }.encode();
     let answer = cluster.clients.block_on(cluster.nodes[0].group().receive(request));
     match RaftResponse::decode(&answer) {
@@ -192,7 +193,7 @@ impl RaftTransport for HigherVote {
         _: Vec<u8>,
         _: Duration,
     ) -> BoxFuture<'static, Result<Vec<u8>, PeerUnreachable>> {
-        let answer = RaftResponse::Append(AppendEntriesResponse::HigherVote(self.0)).encode();
+        let answer = RaftResponse::Append(AppendResponse::HigherVote(self.0)).encode();
         Box::pin(async move { Ok(answer) })
     }
 

@@ -3,10 +3,11 @@
 use super::command_history::{History, HistoryMachine};
 use crate::log_storage::GroupLogStorage;
 use crate::mutation::ActiveMutation;
-use crate::raft_types::{RaftTypes, StorageError};
+use crate::raft_types::RaftTypes;
 use crate::replica::CoreLock;
 use crate::state_machine::GroupStateMachine;
-use openraft::testing::{StoreBuilder, Suite};
+use openraft::StorageError;
+use openraft::testing::log::{StoreBuilder, Suite};
 use pyralog_disk::{HealthLatch, RaftLogs};
 use pyralog_env::Disk;
 use pyralog_env::sim::SimDisk;
@@ -17,12 +18,15 @@ use tokio::sync::watch;
 struct StorageBuilder;
 
 impl StoreBuilder<RaftTypes, GroupLogStorage, GroupStateMachine, ()> for StorageBuilder {
-    async fn build(&self) -> Result<((), GroupLogStorage, GroupStateMachine), StorageError> {
+    async fn build(
+        &self,
+    ) -> Result<((), GroupLogStorage, GroupStateMachine), StorageError<RaftTypes>> {
         let disk = SimDisk::new(1);
         disk.create_dir_all(Path::new("/d")).unwrap();
         let logs = RaftLogs::start(Arc::new(disk), Path::new("/d/groups"), HealthLatch::default());
         let (disk, stored) = logs.unwrap().open(3).await.unwrap();
-        let (covered, watch_covered) = watch::channel(None);
+        // The suite purges entries without a snapshot, so the log is told that one covers all.
+        let (covered, watch_covered) = watch::channel(Some(u64::MAX));
         let guard = CoreLock::default().acquire().await.unwrap();
         let log = GroupLogStorage::new(
             disk.clone(),
@@ -37,7 +41,7 @@ impl StoreBuilder<RaftTypes, GroupLogStorage, GroupStateMachine, ()> for Storage
     }
 }
 
-#[test]
-fn the_storage_passes_the_tests_of_openraft() {
-    Suite::test_all(StorageBuilder).unwrap();
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_storage_passes_the_tests_of_openraft() {
+    Suite::test_all(StorageBuilder).await.unwrap();
 }

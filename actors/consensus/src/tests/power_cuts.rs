@@ -5,20 +5,23 @@ use super::command_history::{History, HistoryMachine};
 use crate::command_batch::CommandBatch;
 use crate::log_storage::GroupLogStorage;
 use crate::mutation::{ActiveMutation, RaftMutation};
-use crate::raft_types::{Entry, LogId, StorageError, StoredMembership, Vote, snapshot_meta};
+use crate::raft_types::LeaderId;
+use crate::raft_types::{Entry, LogId, NO_VOTE, SnapshotMeta, StoredMembership, Vote};
 use crate::replica::CoreLock;
 use crate::state_machine::GroupStateMachine;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
-use openraft::{EntryPayload, LeaderId, RaftLogReader};
+use openraft::vote::RaftLeaderId;
+use openraft::{EntryPayload, RaftLogReader};
 use pyralog_disk::{HealthLatch, RaftLogs};
 use pyralog_env::sim::{SimDisk, SimEntropy};
 use pyralog_env::{Disk, Entropy};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::watch;
 
 /// What must survive.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 struct Model {
     vote: Vote,
     /// The acknowledged entries by index, also those that the snapshot covers.
@@ -56,7 +59,7 @@ async fn open(disk: &SimDisk, mutation: Option<RaftMutation>) -> Option<Replica>
 
 impl Replica {
     /// Performs one random change, and updates the model when it is acknowledged.
-    async fn step(&mut self, model: &mut Model, entropy: &SimEntropy) -> Result<(), StorageError> {
+    async fn step(&mut self, model: &mut Model, entropy: &SimEntropy) -> io::Result<()> {
         let (term, last) = (model.vote.leader_id.term, model.entries.len());
         match entropy.next_u64() % 8 {
             0 => {
@@ -66,8 +69,8 @@ impl Replica {
             }
             1 if last > model.covered => {
                 let from = model.covered + entropy.next_u64() as usize % (last - model.covered);
-                let from = model.entries.split_off(from)[0];
-                self.log.truncate(from).await?;
+                model.entries.truncate(from);
+                self.log.truncate_after(model.entries.last().copied()).await?;
             }
             2 => self.install(model, last + 10 + entropy.next_u64() as usize % 10).await?,
             _ => self.append(model, 1 + entropy.next_u64() as usize % 5).await?,
@@ -75,7 +78,7 @@ impl Replica {
         Ok(())
     }
 
-    async fn append(&mut self, model: &mut Model, count: usize) -> Result<(), StorageError> {
+    async fn append(&mut self, model: &mut Model, count: usize) -> io::Result<()> {
         let (term, last) = (model.vote.leader_id.term, model.entries.len());
         let ids: Vec<LogId> = (last..last + count).map(|index| log_id(term, index)).collect();
         let payload = || EntryPayload::Normal(CommandBatch::new([&[7u8; 300][..]].into_iter()));
@@ -87,13 +90,14 @@ impl Replica {
 
     /// Installs a leader's snapshot like openraft: one task writes it while another one purges the
     /// entries that it covers and appends later ones.
-    async fn install(&mut self, model: &mut Model, count: usize) -> Result<(), StorageError> {
+    async fn install(&mut self, model: &mut Model, count: usize) -> io::Result<()> {
         let term = model.vote.leader_id.term;
         let last = log_id(term, count - 1);
-        let meta = snapshot_meta(Some(last), StoredMembership::default());
+        let meta =
+            SnapshotMeta { last_log_id: Some(last), last_membership: StoredMembership::default() };
         let mut applied = self.applied.take().expect("one snapshot at a time");
         let installing = tokio::spawn(async move {
-            let installed = applied.install_snapshot(&meta, Box::new(vec![0; 8_000])).await;
+            let installed = applied.install_snapshot(&meta, vec![0; 8_000]).await;
             installed.map(|()| applied)
         });
         self.log.purge(last).await?;
@@ -107,13 +111,13 @@ impl Replica {
 
     /// Compares the stored state with the model.
     async fn check(&mut self, model: &Model) -> Result<(), String> {
-        let vote = self.log.read_vote().await.unwrap().unwrap_or_default();
+        let vote = self.log.tail().read_vote().await.unwrap().unwrap_or(NO_VOTE);
         if vote < model.vote {
             return Err(format!("voted {}, and knows of {vote}", model.vote));
         }
         let (applied, _) = self.applied.as_mut().unwrap().applied_state().await.unwrap();
         let covered = applied.map_or(0, |last| last.index as usize + 1);
-        let entries = self.log.try_get_log_entries(0..u64::MAX).await.unwrap();
+        let entries = self.log.tail().try_get_log_entries(0..u64::MAX).await.unwrap();
         let first = entries.first().map_or(covered, |first| first.log_id.index as usize);
         if first > covered {
             return Err(format!("entries from {first} follow on {covered}"));
@@ -134,7 +138,7 @@ async fn history(seed: u64, mutation: Option<RaftMutation>) -> Result<(), String
     disk.create_dir_all(Path::new("/d")).unwrap();
     disk.sync_dir(Path::new("/")).unwrap();
     let mut replica = open(&disk, mutation).await.unwrap();
-    let mut model = Model::default();
+    let mut model = Model { vote: NO_VOTE, entries: Vec::new(), covered: 0 };
     disk.arm_crash_at(entropy.next_u64() % 400);
     while replica.step(&mut model, &entropy).await.is_ok() && !disk.is_off() {}
     drop(replica);
