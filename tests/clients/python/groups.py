@@ -144,6 +144,9 @@ class GroupChecks:
     def static_member(self):
         with self.group("static-member", 4) as group:
             (first,) = group.join(1, instance="first")
+            # So that the member that stays is the leader. kafka-python joins twice if its join
+            # ends between two polls, and a leader's second JoinGroup rebalances, as at Kafka.
+            group.settled(4)
             (second,) = group.join(1, instance="second")
             group.settled(2, 2)
             before, share = first.assignments, second.partitions
