@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
-/// The path of the binary: `PYRALOG_BIN`, or a file in a folder above the running test.
+/// The path of the binary: `PYRALOG_BIN`, or the one that was built with the running test.
 ///
 /// # Panics
 /// The binary does not exist.
@@ -14,15 +14,12 @@ pub fn path() -> PathBuf {
     }
     let this = std::env::current_exe().expect("a process knows its executable");
     // target/debug/build/PACKAGE/HASH/out/main-… or target/debug/pyralog-tools
-    let found = this
-        .ancestors()
-        .skip(1)
-        .take(5)
-        .map(|folder| folder.join("pyralog"))
-        .find(|path| path.is_file());
+    let is_test = this.parent().is_some_and(|folder| folder.ends_with("out"));
+    let profile = this.ancestors().nth(if is_test { 5 } else { 1 });
+    let found = profile.map(|folder| folder.join("pyralog")).filter(|path| path.is_file());
     found.unwrap_or_else(|| {
         panic!(
-            "no `pyralog` in a folder above {}: run `cargo build` first, or set PYRALOG_BIN",
+            "no `pyralog` was built with {}: run `cargo build` first, or set PYRALOG_BIN",
             this.display()
         )
     })
