@@ -4,7 +4,7 @@ use crate::ActorIdentity;
 use crate::actors::DELAY_MAX;
 use crate::record::{Blob, malformed};
 use pyralog_messaging::{Envelope, MESSAGE_BYTES_MAX};
-use pyralog_model::{ApiError, Malformed};
+use pyralog_model::{ApiError, from_postcard};
 use pyralog_outbound::{HttpRequest, HttpResult};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -131,16 +131,16 @@ impl StoredMessage {
 
     /// True if the encoded message is for this actor.
     pub(crate) fn is_for(bytes: &[u8], actor: &ActorIdentity) -> bool {
-        postcard::from_bytes::<&str>(bytes).is_ok_and(|to| to == actor.as_str())
+        from_postcard::<&str>(bytes).is_ok_and(|to| to == actor.as_str())
     }
 
     /// The shard of the receiver of an encoded message.
     pub(crate) fn shard(bytes: &[u8], shards: u32) -> Result<u32, ApiError> {
-        let to = postcard::from_bytes::<&str>(bytes).map_err(Malformed::from).map_err(malformed)?;
+        let to = from_postcard::<&str>(bytes).map_err(malformed)?;
         Ok(ActorIdentity::parse(to)?.shard(shards))
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<StoredMessage, ApiError> {
-        postcard::from_bytes(bytes).map_err(Malformed::from).map_err(malformed)
+        from_postcard(bytes).map_err(malformed)
     }
 }

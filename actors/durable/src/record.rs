@@ -49,7 +49,9 @@ use crate::parked::ParkedRange;
 use crate::reply_cache::{CachedReply, ReplyCache};
 use crate::timers::{TimerIndex, TimerKey};
 use bytes::Bytes;
-use pyralog_model::{ApiError, BatchBuilder, ErrorCode, Malformed, Offset, PartitionId};
+use pyralog_model::{
+    ApiError, BatchBuilder, ErrorCode, Offset, PartitionId, from_postcard, take_postcard,
+};
 use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
@@ -157,8 +159,7 @@ impl OutputsRecord {
 
     /// Gives the outputs the timestamps in the value of [`TIMESTAMPS_HEADER`].
     pub(crate) fn decode_timestamps(&mut self, header: &[u8]) -> Result<(), ApiError> {
-        let timestamps: Vec<Option<i64>> =
-            postcard::from_bytes(header).map_err(Malformed::from).map_err(malformed)?;
+        let timestamps: Vec<Option<i64>> = from_postcard(header).map_err(malformed)?;
         let outputs = self.runs.iter_mut().flat_map(|run| &mut run.outputs);
         outputs.zip(timestamps).for_each(|(output, timestamp)| output.timestamp = timestamp);
         Ok(())
@@ -194,10 +195,10 @@ impl ShardRecord {
 
     pub(crate) fn decode(value: &[u8]) -> Result<ShardRecord, ApiError> {
         match value.split_first() {
-            Some((&VERSION, body)) => match postcard::take_from_bytes(body) {
+            Some((&VERSION, body)) => match take_postcard(body) {
                 Ok((record, [])) => Ok(record),
                 Ok(_) => Err(malformed("it has bytes after its end")),
-                Err(error) => Err(malformed(Malformed::from(error))),
+                Err(error) => Err(malformed(error)),
             },
             Some((version, _)) => Err(ApiError::new(
                 ErrorCode::NotSupported,

@@ -1,6 +1,7 @@
 //! Encoded messages and replies.
 
-use pyralog_model::{ApiError, ErrorCode, Malformed};
+use postcard::SerializerError;
+use pyralog_model::{ApiError, ErrorCode, take_postcard};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::any::type_name;
@@ -38,7 +39,10 @@ impl Envelope {
         value: &T,
     ) -> Result<Envelope, ApiError> {
         let body = match format {
-            BodyFormat::Postcard => postcard::to_vec(value).map_err(|error| error.to_string()),
+            BodyFormat::Postcard => postcard::to_vec(value).map_err(|error| match error {
+ SerializerError::SeqLengthUnknown => "postcard needs the length of each list and map, so `#[serde(flatten)]` needs JSON".to_owned(),
+ _ => "its implementation of `Serialize` has failed".to_owned(),
+}),
             BodyFormat::Json => serde_json::to_vec(value).map_err(|error| error.to_string()),
         };
         let body = body.map_err(|cause| {
@@ -64,12 +68,12 @@ impl Envelope {
 
     fn decode_as<T: DeserializeOwned>(&self, subject: &str) -> Result<T, ApiError> {
         let value = match self.format {
-            BodyFormat::Postcard => match postcard::take_from_bytes(&self.body) {
+            BodyFormat::Postcard => match take_postcard(&self.body) {
                 Ok((value, [])) => Ok(value),
                 Ok((_, rest)) => {
                     Err(format!("{} bytes are left over; {POSTCARD_HELP}", rest.len()))
                 }
-                Err(error) => Err(format!("{}; {POSTCARD_HELP}", Malformed::from(error))),
+                Err(error) => Err(format!("{error}; {POSTCARD_HELP}")),
             },
             BodyFormat::Json => {
                 serde_json::from_slice(&self.body).map_err(|error| error.to_string())
@@ -149,6 +153,19 @@ mod tests {
         assert!(error.message.contains("not a u8: 1 bytes are left over"), "{error}");
         let text = Envelope::encode(BodyFormat::Json, "seven").unwrap();
         assert!(text.decode::<u64>().unwrap_err().message.contains("expected u64"));
+    }
+
+    #[test]
+    fn a_value_that_postcard_cannot_encode_is_refused_with_the_cause() {
+        #[derive(Serialize)]
+        struct Flattened {
+            #[serde(flatten)]
+            fields: std::collections::BTreeMap<String, u8>,
+        }
+        let value = Flattened { fields: [("a".to_owned(), 1)].into() };
+        let error = Envelope::encode(BodyFormat::Postcard, &value).unwrap_err();
+        assert!(error.to_string().contains("`#[serde(flatten)]` needs JSON"), "{error}");
+        Envelope::encode(BodyFormat::Json, &value).unwrap();
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use crate::directory_version::nested_version;
 use crate::protocol::{ObeliskRequest, ObeliskResult, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX};
 use pyralog_directory::DirectoryVersion;
-use pyralog_model::{ApiError, ErrorCode, Malformed};
+use pyralog_model::{ApiError, ErrorCode, take_postcard};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -32,7 +32,7 @@ pub fn decode_request(bytes: &[u8]) -> Result<ObeliskRequest, ApiError> {
 /// Whether a `WithDirectoryVersion` contains another one. Decoding thousands of nested ones would
 /// overflow the stack.
 fn is_nested(bytes: &[u8]) -> bool {
-    match postcard::take_from_bytes::<(u16, u32, DirectoryVersion, u32)>(bytes) {
+    match take_postcard::<(u16, u32, DirectoryVersion, u32)>(bytes) {
         Ok(((_, outer, _, inner), _)) => {
             outer == WITH_DIRECTORY_VERSION && inner == WITH_DIRECTORY_VERSION
         }
@@ -64,14 +64,14 @@ fn decode<T: DeserializeOwned>(bytes: &[u8], bytes_max: usize) -> Result<T, ApiE
         let message = format!("{} bytes are too many, the maximum is {bytes_max}", bytes.len());
         return Err(invalid(message));
     }
-    let damaged = |error| invalid(format!("the bytes are damaged: {}", Malformed::from(error)));
-    let (version, body) = postcard::take_from_bytes::<u16>(bytes).map_err(damaged)?;
+    let damaged = |error| invalid(format!("the bytes are damaged: {error}"));
+    let (version, body) = take_postcard::<u16>(bytes).map_err(damaged)?;
     if version != VERSION {
         return Err(invalid(format!(
             "version {version} of the Obelisks' protocol is unknown; this node has {VERSION}"
         )));
     }
-    let (value, rest) = postcard::take_from_bytes::<T>(body).map_err(damaged)?;
+    let (value, rest) = take_postcard::<T>(body).map_err(damaged)?;
     match rest.len() {
         0 => Ok(value),
         more => Err(invalid(format!("{more} bytes follow the end"))),

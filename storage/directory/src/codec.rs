@@ -2,7 +2,7 @@
 //! accepts untrusted bytes.
 
 use crate::error::DecodeError;
-use pyralog_model::Malformed;
+use pyralog_model::take_postcard;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Visitor};
 use serde::{Serialize, Serializer};
 use std::fmt;
@@ -22,7 +22,7 @@ pub(crate) fn version(
     if bytes.len() > bytes_max {
         return Err(DecodeError::TooLong { have: bytes.len(), most: bytes_max });
     }
-    let (version, _) = postcard::take_from_bytes::<u16>(bytes).map_err(Malformed::from)?;
+    let (version, _) = take_postcard::<u16>(bytes)?;
     match supported.contains(&version) {
         true => Ok(version),
         false => Err(DecodeError::Version { found: version, known: *supported.end() }),
@@ -31,8 +31,8 @@ pub(crate) fn version(
 
 /// Decodes the body. `version` must have accepted the bytes.
 pub(crate) fn decode<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> Result<T, DecodeError> {
-    let (version, body) = postcard::take_from_bytes::<u16>(bytes).map_err(Malformed::from)?;
-    let (value, _) = postcard::take_from_bytes::<T>(body).map_err(Malformed::from)?;
+    let (version, body) = take_postcard::<u16>(bytes)?;
+    let (value, _) = take_postcard::<T>(body)?;
     // Replicas compare encoded bytes, so each value must have a single encoding. This check
     // also rejects trailing bytes.
     if encode(version, &value) != bytes {

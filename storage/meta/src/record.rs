@@ -1,7 +1,7 @@
 //! Encoding of values in tables: a version, followed by the body, both in postcard. Old
 //! versions remain readable. Only `StoredWalCheckpoint` has more than one version.
 
-use pyralog_model::Malformed;
+use pyralog_model::take_postcard;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -27,7 +27,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 
 /// Splits a value into version and body.
 pub(crate) fn split(bytes: &[u8]) -> Result<(u16, &[u8]), String> {
-    postcard::take_from_bytes(bytes).map_err(|error| Malformed::from(error).to_string())
+    take_postcard(bytes).map_err(|error| error.to_string())
 }
 
 pub(crate) fn unknown_version(found: u16, known: u16) -> String {
@@ -35,10 +35,10 @@ pub(crate) fn unknown_version(found: u16, known: u16) -> String {
 }
 
 pub(crate) fn decode_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
-    match postcard::take_from_bytes(body) {
+    match take_postcard(body) {
         Ok((body, [])) => Ok(body),
         Ok((_, rest)) => Err(format!("a record has {} bytes too many", rest.len())),
-        Err(error) => Err(Malformed::from(error).to_string()),
+        Err(error) => Err(error.to_string()),
     }
 }
 

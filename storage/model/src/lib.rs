@@ -45,7 +45,7 @@ pub use log_settings::{
     CleanupPolicy, CleanupSettings, LOG_BATCH_BYTES_MAX, LogSettings, MIN_IN_SYNC_REPLICAS,
     RETIRED_SCHEMA_IDS, RegistryOwner, SCHEMAS_LOG, SettingError, SettingRow, TimestampLimits,
 };
-pub use malformed::{Malformed, PostcardError};
+pub use malformed::{Malformed, from_postcard, take_postcard};
 pub use numbers::{LeaderEpoch, Lsn, Offset};
 pub use partitioner::partition_of;
 pub use records::{

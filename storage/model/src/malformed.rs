@@ -1,11 +1,25 @@
-//! Why postcard cannot decode some bytes. Its own errors only name their variant.
+//! Decoding with postcard. Its own errors only name their variant, and these describe the cause.
 
 use postcard::{DecodeError, DeserializerError, UnexpectedEnd};
+use serde::Deserialize;
 use std::convert::Infallible;
 use thiserror::Error;
 
-/// The error of `postcard::from_bytes` and `postcard::take_from_bytes`.
-pub type PostcardError = DeserializerError<UnexpectedEnd, Infallible>;
+/// Decodes the value at the start of the bytes, and ignores the rest.
+///
+/// # Errors
+/// The bytes begin with no such value.
+pub fn from_postcard<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Malformed> {
+    postcard::from_bytes(bytes).map_err(Malformed::of)
+}
+
+/// Like [`from_postcard`], but also returns the rest.
+///
+/// # Errors
+/// The bytes begin with no such value.
+pub fn take_postcard<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8]), Malformed> {
+    postcard::take_from_bytes(bytes).map_err(Malformed::of)
+}
 
 /// The bytes are not the postcard encoding of a value of the expected type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -24,8 +38,8 @@ pub enum Malformed {
     UnsupportedType,
 }
 
-impl From<PostcardError> for Malformed {
-    fn from(error: PostcardError) -> Malformed {
+impl Malformed {
+    fn of(error: DeserializerError<UnexpectedEnd, Infallible>) -> Malformed {
         match error {
             DeserializerError::Decode(DecodeError::Pop(_)) => Malformed::EndsEarly,
             DeserializerError::Custom(_) => Malformed::UnknownValue,
@@ -43,7 +57,7 @@ mod tests {
     use serde::de::{DeserializeOwned, IgnoredAny};
 
     fn cause<T: DeserializeOwned>(bytes: &[u8]) -> Option<Malformed> {
-        postcard::from_bytes::<T>(bytes).err().map(Malformed::from)
+        from_postcard::<T>(bytes).err()
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Encoding of versioned values: a version, followed by the body, both in postcard. Decoding
 //! accepts untrusted bytes.
 
-use pyralog_model::Malformed;
+use pyralog_model::{Malformed, take_postcard};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
@@ -52,11 +52,11 @@ pub(crate) fn decode<T: DeserializeOwned + Serialize>(
     if bytes.len() > bytes_max {
         return Err(ReplicationDecodeError::TooLong { have: bytes.len(), most: bytes_max });
     }
-    let (found, body) = postcard::take_from_bytes::<u16>(bytes).map_err(Malformed::from)?;
+    let (found, body) = take_postcard::<u16>(bytes)?;
     if found != VERSION {
         return Err(ReplicationDecodeError::Version { found, known: VERSION });
     }
-    let (value, _) = postcard::take_from_bytes::<T>(body).map_err(Malformed::from)?;
+    let (value, _) = take_postcard::<T>(body)?;
     // Replicas compare encoded bytes, so each value must have a single encoding. This check
     // also rejects trailing bytes.
     if encode(&value) != bytes {

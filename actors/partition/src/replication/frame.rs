@@ -14,7 +14,7 @@ use super::{ReplicaMessage, ReplicaNotice, ReplicaRecords};
 use bytes::{Bytes, BytesMut};
 use crc_fast::crc32_iscsi;
 use pyralog_log::ReplicaBatch;
-use pyralog_model::{Malformed, Offset, PartitionId, PostcardError};
+use pyralog_model::{Offset, PartitionId, take_postcard};
 use pyralog_ouroboros::MemberMessage;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -119,7 +119,7 @@ impl ReplicaFrame {
         if crc32_iscsi(&head) != crc {
             return Err(invalid("the checksum of the message is wrong"));
         }
-        let head = postcard::take_from_bytes::<Head>(&head).map_err(malformed)?;
+        let head = take_postcard::<Head>(&head).map_err(|error| invalid(&error))?;
         let (Head { partition, message, batches, log_start }, rest) = head;
         let (tombstones_removed_below, rest) = optional_field(rest)?;
         let (overlaps, rest) = optional_field(rest)?;
@@ -156,7 +156,7 @@ impl EncodedFrame {
 fn optional_field<'a, T: Deserialize<'a> + Default>(bytes: &'a [u8]) -> io::Result<(T, &'a [u8])> {
     match bytes {
         [] => Ok((T::default(), bytes)),
-        _ => postcard::take_from_bytes(bytes).map_err(malformed),
+        _ => take_postcard(bytes).map_err(|error| invalid(&error)),
     }
 }
 
@@ -188,10 +188,6 @@ async fn read_bytes(stream: &mut (impl AsyncRead + Unpin), length: usize) -> io:
         }
     }
     Ok(bytes.freeze())
-}
-
-fn malformed(error: PostcardError) -> io::Error {
-    invalid(&Malformed::from(error))
 }
 
 fn invalid(what: &(impl ToString + ?Sized)) -> io::Error {

@@ -14,7 +14,7 @@
 
 use super::ProgramEntry;
 use pyralog_batuta::ProgramSource;
-use pyralog_model::{ApiError, ErrorCode, Malformed};
+use pyralog_model::{ApiError, ErrorCode, from_postcard};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -61,7 +61,7 @@ fn decode<T: DeserializeOwned>(value: &[u8]) -> Result<T, ApiError> {
         let message = "a record of __programs has a newer format; upgrade this node";
         return Err(ApiError::new(ErrorCode::NotSupported, message));
     };
-    postcard::from_bytes(rest).map_err(Malformed::from).map_err(|error| {
+    from_postcard(rest).map_err(|error| {
         ApiError::new(
             ErrorCode::StorageCorrupt,
             format!("a record of __programs is invalid: {error}"),

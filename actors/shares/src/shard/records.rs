@@ -8,7 +8,7 @@
 use crate::queue::stored::{Parked, QueueState};
 use crate::settings::GivenSettings;
 use pyralog_access::StoredCaller;
-use pyralog_model::{ApiError, ErrorCode, Malformed};
+use pyralog_model::{ApiError, ErrorCode, from_postcard};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -93,7 +93,7 @@ impl StateKey {
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
-    postcard::from_bytes(bytes).map_err(Malformed::from).map_err(|error| {
+    from_postcard(bytes).map_err(|error| {
         let message = format!(
             "a record of __share_group_state is damaged, or is of a later release: {error}"
         );

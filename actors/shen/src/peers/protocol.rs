@@ -8,7 +8,7 @@ use pyralog_cluster::CallServiceId;
 use pyralog_log::PartitionSizes;
 use pyralog_model::{
     ApiError, Durability, ErrorCode, LeaderEpoch, LogNumber, Malformed, Offset, PartitionId,
-    Record, RecordHeader, ScarabId,
+    Record, RecordHeader, ScarabId, take_postcard,
 };
 use pyralog_partition::{AppendResponse, FoundRecord, Watermarks};
 use serde::de::DeserializeOwned;
@@ -197,19 +197,19 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
         let message = "the message is of another version of Pyralog; upgrade the older node";
         ApiError::new(ErrorCode::NotSupported, message)
     };
-    let invalid = |error| match Malformed::from(error) {
+    let invalid = |error| match error {
         Malformed::UnknownValue => unknown(),
         error => {
             let message = format!("a message between nodes is malformed: {error}");
             ApiError::new(ErrorCode::RequestInvalid, message)
         }
     };
-    let (version, body) = postcard::take_from_bytes::<u16>(bytes).map_err(invalid)?;
+    let (version, body) = take_postcard::<u16>(bytes).map_err(invalid)?;
     if version != VERSION {
         return Err(unknown());
     }
     // Later versions may append fields.
-    postcard::take_from_bytes(body).map(|(value, _)| value).map_err(invalid)
+    take_postcard(body).map(|(value, _)| value).map_err(invalid)
 }
 
 /// Splits stored batches, and verifies them.

@@ -12,7 +12,7 @@ use crate::ledger::{AllocationLedger, LEASES_MAX, LeaseEntry, LeaseTable, RangeE
 use crate::mutation::ActiveMutation;
 use crate::snapshot::{SNAPSHOT_BYTES_MAX, require};
 use pyralog_model::{
-    CounterNumber, FencingToken, Incarnation, LogicalTime, Malformed, NodeNumber, StartToken,
+    CounterNumber, FencingToken, Incarnation, LogicalTime, NodeNumber, StartToken, take_postcard,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -49,8 +49,7 @@ impl ClusterState {
     /// `TooLong` if there are too many bytes; otherwise the first problem of the encoding.
     pub fn restore(bytes: &[u8]) -> Result<ClusterState, DecodeError> {
         codec::version(bytes, BYTES_MAX, VERSION..=VERSION)?;
-        let ((_, body), rest) =
-            postcard::take_from_bytes::<(u16, LedgerBody)>(bytes).map_err(Malformed::from)?;
+        let ((_, body), rest) = take_postcard::<(u16, LedgerBody)>(bytes)?;
         if codec::encode(VERSION, &body) != bytes[..bytes.len() - rest.len()] {
             return Err(DecodeError::NotCanonical);
         }
