@@ -10,7 +10,7 @@ from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from scenario.checks import equal, eventually
 from scenario.site import Site
-from schemas.losses import archive, copy, roll_back
+from schemas.losses import archive, copy, roll_back, start_restored
 from tiering.cluster import Cluster
 from tiering.log import BACKED_UP, TIERED, Log
 from tiering.servers.folder import Folder
@@ -257,9 +257,11 @@ def a_restore_corrects_a_queue_that_is_newer_than_the_catalog(site: Site) -> Non
     group, pyramids = Group(old).create(), list(old.pyramids.values())
     equal(values(group.work(1)), ["a"])
     old.run("backup", "now")
-    archive(old, pyramids)
+    # The bucket must get no record that the disks lack, and each start writes to `__groups`.
+    for pyramid in pyramids:
+        pyramid.stop()
     earlier = old.objects(f"{old.prefix}catalogs/")
-    roll_back(old, pyramids)
+    start_restored(old, pyramids)
     equal(values(group.work(1)), ["b"])
     old.run("backup", "now")
     old.destroy()

@@ -42,6 +42,11 @@ def roll_back(cluster: Cluster, nodes: list[Node]) -> None:
         node.kill()
         shutil.rmtree(node.data)
         copy(f"{node.data}.archive", node.data)
+    start_restored(cluster, nodes)
+
+
+def start_restored(cluster: Cluster, nodes: list[Node]) -> None:
+    for node in nodes:
         node.command.append("--restored")
     start(cluster, nodes)
     for node in nodes:
