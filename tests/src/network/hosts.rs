@@ -108,11 +108,17 @@ impl NetworkHosts {
 impl Drop for NetworkHosts {
     fn drop(&mut self) {
         for at in 0..self.count {
-            // This also removes the devices in the namespace.
-            let _ = run(&format!("ip netns delete {}", self.name(at)));
+            let _ = remove_host(&self.name(at), &format!("{}-{at}", self.bridge()));
         }
         let _ = run(&format!("ip link delete {}", self.bridge()));
     }
+}
+
+/// The kernel removes the devices of a deleted namespace only later. The next host may need the name at once.
+fn remove_host(namespace: &str, device: &str) -> Result<()> {
+    // The device may not exist.
+    let _ = run(&format!("ip link delete {device}"));
+    run(&format!("ip netns delete {namespace}"))
 }
 
 /// Removes the namespaces of killed processes.
@@ -121,9 +127,9 @@ fn remove_leftovers() -> Result<()> {
     let listed = listed.context("`ip` is not installed: `apt-get install iproute2`")?;
     for line in String::from_utf8_lossy(&listed.stdout).lines() {
         let name = line.split(' ').next().unwrap_or_default();
-        let [bridge, process, _] = name.split('-').collect::<Vec<_>>()[..] else { continue };
+        let [bridge, process, at] = name.split('-').collect::<Vec<_>>()[..] else { continue };
         if bridge.starts_with("pyralog") && !Path::new("/proc").join(process).exists() {
-            run(&format!("ip netns delete {name}"))?;
+            remove_host(name, &format!("{bridge}-{at}"))?;
             // The bridge may be gone already.
             let _ = run(&format!("ip link delete {bridge}"));
         }
