@@ -13,6 +13,7 @@
 
 use crate::node::NodePlan;
 use anyhow::{Context, Result, bail};
+use std::fmt::Display;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::Command;
@@ -43,7 +44,7 @@ impl NetworkHosts {
     }
 
     fn attach(&self, at: usize) -> Result<()> {
-        let (name, outer) = (self.name(at), format!("{}-{at}", self.bridge()));
+        let (name, outer) = (self.name(at), device_name(&self.bridge(), at));
         run(&format!("ip netns add {name}"))?;
         run(&format!("ip link add {outer} type veth peer name eth0 netns {name}"))?;
         run(&format!("ip link set {outer} master {} up", self.bridge()))?;
@@ -108,10 +109,15 @@ impl NetworkHosts {
 impl Drop for NetworkHosts {
     fn drop(&mut self) {
         for at in 0..self.count {
-            let _ = remove_host(&self.name(at), &format!("{}-{at}", self.bridge()));
+            let _ = remove_host(&self.name(at), &device_name(&self.bridge(), at));
         }
         let _ = run(&format!("ip link delete {}", self.bridge()));
     }
+}
+
+/// The device that connects a host to its bridge.
+fn device_name(bridge: &str, at: impl Display) -> String {
+    format!("{bridge}-{at}")
 }
 
 /// The kernel removes the devices of a deleted namespace only later. The next host may need the name at once.
@@ -129,7 +135,7 @@ fn remove_leftovers() -> Result<()> {
         let name = line.split(' ').next().unwrap_or_default();
         let [bridge, process, at] = name.split('-').collect::<Vec<_>>()[..] else { continue };
         if bridge.starts_with("pyralog") && !Path::new("/proc").join(process).exists() {
-            remove_host(name, &format!("{bridge}-{at}"))?;
+            remove_host(name, &device_name(bridge, at))?;
             // The bridge may be gone already.
             let _ = run(&format!("ip link delete {bridge}"));
         }
