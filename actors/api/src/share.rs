@@ -157,7 +157,7 @@ pub struct ReceiptsResponse {
     /// The other receipts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<String>,
-    /// The first error. The status of the response is that of this error.
+    /// One of their errors: `timeout` if any of them may have had its effect. The response has the status of this error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
 }

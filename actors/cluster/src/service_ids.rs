@@ -68,6 +68,8 @@ pub enum CallServiceId {
     ShareShards = 35,
     /// An order for the queues of the partitions that a Pyramid leads: `pyralog_shares`.
     ShareQueues = 36,
+    /// Waits until one of these queues may have a record: `pyralog_shares`.
+    ShareWaits = 37,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

@@ -1,6 +1,6 @@
 //! Creates, changes, resets and deletes share groups. The caller has checked the rights on the group.
 
-use crate::leaders::{LeaderReply, LeaderRequest};
+use crate::leaders::{LeaderReply, LeaderRequest, main_error};
 use crate::partition::QueueKey;
 use crate::queue::stored::QueueState;
 use crate::settings::{DEAD_LOG_KEY, FirstRecord, GivenSettings, ShareSettings, invalid};
@@ -281,19 +281,29 @@ impl Shares {
                     .log(&queue.log)
                     .filter(|it| queue.partition < it.partitions)?;
                 let id = PartitionId::new(log.number.0, queue.partition);
-                Some(self.ask_leader(
+                Some(self.change_queue(
                     id,
                     LeaderRequest::Retry(QueueKey { group: report.name.clone(), id }),
                 ))
             });
-        let count = |reply| {
-            if let LeaderReply::Retried(count) = reply? {
-                Ok(count)
-            } else {
-                Err(unexpected_reply())
+        let (mut count, mut errors) = (0, Vec::new());
+        for reply in join_all(retries).await {
+            match reply {
+                Ok(LeaderReply::Retried(retried)) => count += retried,
+                other => errors.push(other.err().unwrap_or_else(unexpected_reply)),
             }
-        };
-        join_all(retries).await.into_iter().map(count).sum()
+        }
+        match main_error(errors) {
+            None => Ok(count),
+            Some(error) if count == 0 => Err(error),
+            Some(error) => {
+                let message = format!(
+                    "dead records that are offered again: {count}; but a partition has failed: {}",
+                    error.message
+                );
+                Err(ApiError::new(ErrorCode::Timeout, message))
+            }
+        }
     }
 
     /// A queue that does not hear this finds the change at its next check or write.

@@ -3,11 +3,11 @@
 use crate::partition::{LiveQueue, QueueKey, QueueMessage};
 use crate::queue::{Acknowledgement, LockOwner};
 use crate::shares::Shares;
-use crate::worker::{ShareWorker, TakeLimits, TakeResults, call};
+use crate::worker::{QueueCallError, ShareWorker, TakeLimits, TakeResults, call};
 use futures::future::join_all;
 use pyralog_access::Caller;
 use pyralog_cluster::{CallServiceId, NodeRequest};
-use pyralog_model::{ApiError, NodeNumber, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId, Remedy};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -56,13 +56,22 @@ impl NodeRequest for LeaderRequest {
     type Response = Result<LeaderReply, ApiError>;
 }
 
+/// A `Wait` for another node. It has a service of its own, so that idle workers delay no other request.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct WaitRequest(pub(crate) LeaderRequest);
+
+impl NodeRequest for WaitRequest {
+    const SERVICE: CallServiceId = CallServiceId::ShareWaits;
+    type Response = Result<LeaderReply, ApiError>;
+}
+
 impl Shares {
     pub(crate) fn leader_of(&self, id: PartitionId) -> Result<NodeNumber, ApiError> {
         let leader = self.shen.view().partition_copies(id).and_then(|it| it.leader);
         leader.ok_or_else(|| ApiError::unavailable("the partition"))
     }
 
-    /// Sends a request to the leader of a partition.
+    /// Sends a request that is safe to repeat to the leader of a partition.
     pub(crate) async fn ask_leader(
         &self,
         id: PartitionId,
@@ -70,8 +79,34 @@ impl Shares {
     ) -> Result<LeaderReply, ApiError> {
         match self.leader_of(id)? {
             node if node == self.shen.view().node() => self.answer_as_leader(request).await,
+            node if matches!(request, LeaderRequest::Wait { .. }) => {
+                self.shen.ask_leader(id, node, WaitRequest(request)).await?
+            }
             node => self.shen.ask_leader(id, node, request).await?,
         }
+    }
+
+    /// Sends a request that changes queues to the leader of their partitions. After `timeout`, the outcome is unknown.
+    pub(crate) async fn ask_leader_once(
+        &self,
+        ids: &[PartitionId],
+        request: LeaderRequest,
+    ) -> Result<LeaderReply, ApiError> {
+        match self.leader_of(ids[0])? {
+            node if node == self.shen.view().node() => self.answer_as_leader(request).await,
+            node => self.shen.ask_leader_once(ids, node, request).await?,
+        }
+    }
+
+    /// Like `ask_leader_once`, but waits while the partition begins a new epoch.
+    pub(crate) async fn change_queue(
+        &self,
+        id: PartitionId,
+        request: LeaderRequest,
+    ) -> Result<LeaderReply, ApiError> {
+        let ids = [id];
+        let attempt = || self.ask_leader_once(&ids, request.clone());
+        self.all_nodes.records().repeat_during_failover(&ids, attempt).await
     }
 
     /// The replies of the Pyramids that answer in time.
@@ -113,18 +148,22 @@ impl Shares {
         let after = |time| Instant::now() + time;
         match request {
             LeaderRequest::Take { group, ids, owner, limits } => {
+                let worker = ShareWorker::new(self, &group, owner);
                 return Ok(LeaderReply::Taken(
-                    ShareWorker::new(self, &group, owner).take(&Caller::node(), &ids, limits).await,
+                    worker.take_or_fail(&Caller::node(), &ids, limits).await,
                 ));
             }
             LeaderRequest::Wait { group, ids, time } => {
                 _ = ShareWorker::new(self, &group, LockOwner(0)).wait(&ids, after(time)).await
             }
-            LeaderRequest::Acknowledge(key, all) => self.acknowledge(&key, all).await?,
+            LeaderRequest::Acknowledge(key, all) => {
+                self.acknowledge(&key, all).await.map_err(QueueCallError::into_timeout)?
+            }
             LeaderRequest::Retry(key) => {
                 return call(&self.open_queue(&key)?, after(RETRY_TIMEOUT), QueueMessage::Retry)
                     .await
-                    .map(LeaderReply::Retried);
+                    .map(LeaderReply::Retried)
+                    .map_err(QueueCallError::into_timeout);
             }
             LeaderRequest::Start(key) => _ = self.open_queue(&key)?,
             LeaderRequest::Refresh(group) => {
@@ -156,4 +195,15 @@ impl Shares {
         }
         Ok(LeaderReply::Done)
     }
+}
+
+/// The error that stands for those of several partitions: an unknown outcome, or else one that allows a repetition.
+pub(crate) fn main_error(errors: Vec<ApiError>) -> Option<ApiError> {
+    // The client can ask any node, so it needs no other address.
+    let without_redirect = |error: ApiError| match error.code {
+        ErrorCode::Elsewhere => ApiError::unavailable("the partition"),
+        _ => error,
+    };
+    let rank = |it: &ApiError| (it.code != ErrorCode::Timeout, it.code.remedy() != Remedy::Retry);
+    errors.into_iter().map(without_redirect).min_by_key(rank)
 }

@@ -6,18 +6,19 @@
 //!
 //! The owner of the lock is a hash of the nonce and the user. So a receipt is useless for another user and for a later lock.
 
-use crate::leaders::{LeaderReply, LeaderRequest};
+use crate::leaders::{LeaderReply, LeaderRequest, main_error};
 use crate::partition::QueueKey;
 use crate::queue::{Acknowledgement, LockOutcome, LockOwner};
 use crate::session::ShareSession;
 use crate::shares::unexpected_reply;
 use crate::worker::{TakeLimits, TakeResults, TakenRecords};
-use futures::future::{join_all, select_all};
+use futures::future::{FutureExt, join_all, select_all};
 use pyralog_model::{ApiError, ErrorCode, NodeNumber, Operation, PartitionId, ResourceType};
 use pyralog_shen::LogMetadata;
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use twox_hash::XxHash3_64;
 
 /// How long a take waits for a read, and how long it repeats its attempts during a failover.
@@ -40,7 +41,7 @@ pub struct ReceiptBatch {
 pub struct FailedReceipts {
     /// Their positions in the request.
     pub positions: Vec<usize>,
-    /// The first error.
+    /// `timeout` if the outcome is unknown for any of them. Otherwise an error that allows a repetition, if there is one.
     pub error: ApiError,
 }
 
@@ -52,7 +53,8 @@ impl ReceiptBatch {
 }
 
 impl ShareSession {
-    /// Locks records of a log. It waits up to `wait` for the first one.
+    /// Locks records of a log. It waits up to `wait` for the first one, or until `stopped`.
+    /// A caller that drops the future instead may leave locks without a worker.
     ///
     /// # Errors
     /// The group or the log is missing, or no partition answers.
@@ -63,11 +65,14 @@ impl ShareSession {
         records_max: usize,
         bytes_max: usize,
         wait: Duration,
+        stopped: impl Future<Output = ()>,
     ) -> Result<ReceiptBatch, ApiError> {
         let (start, nonce, mut has_subscribed) =
             (Instant::now(), self.shares.entropy.next_u64(), false);
         let limits = TakeLimits { records_max, bytes_max, read_timeout: READ_TIMEOUT };
+        let (mut failing_since, mut stopped) = (None, pin!(stopped));
         loop {
+            let attempt_start = Instant::now();
             self.check_group(Operation::Read, group)?;
             let metadata = self.readable_log(log)?;
             let (leaders, leaderless) = self.partitions_by_leader(&metadata);
@@ -86,30 +91,38 @@ impl ShareSession {
                 is_missing(it) || matches!(it.code, ErrorCode::Unavailable | ErrorCode::Elsewhere)
             };
             let remaining = wait.saturating_sub(start.elapsed());
-            if !batch.partitions.is_empty() {
+            failing_since = failing_since.or(Some(attempt_start)).filter(|_| !errors.is_empty());
+            let pause = if !batch.partitions.is_empty() {
                 return Ok(batch);
             } else if errors.iter().any(is_missing) && !std::mem::replace(&mut has_subscribed, true)
             {
                 self.shares.subscribe(group, log).await?;
+                continue;
             } else if !remaining.is_zero() && errors.len() < metadata.partitions as usize {
-                self.wait(
-                    group,
-                    leaders,
-                    remaining.min(if errors.is_empty() { WAIT_STEP } else { RETRY_PAUSE }),
-                )
-                .await;
+                let step = if errors.is_empty() { WAIT_STEP } else { RETRY_PAUSE };
+                self.wait(group, leaders, remaining.min(step)).left_future()
             } else if errors.is_empty() {
                 return Ok(batch);
-            } else if errors.iter().all(is_failover) && start.elapsed() < FAILOVER_TIMEOUT {
-                sleep(RETRY_PAUSE).await;
+            } else if let Some(error) = errors.iter().find(|it| !is_failover(it)) {
+                return Err(error.clone());
+            } else if failing_since.is_some_and(|it| it.elapsed() < FAILOVER_TIMEOUT) {
+                sleep(RETRY_PAUSE).right_future()
             } else {
                 // An empty answer would say that the queue has no work.
-                return Err(without_redirect(errors.swap_remove(0)));
+                return Err(main_error(errors).expect("there is an error"));
+            };
+            tokio::select! {
+                biased;
+                () = &mut stopped => {
+                    let message = "the node is stopping; ask another one";
+                    return Err(ApiError::new(ErrorCode::Unavailable, message));
+                }
+                () = pause => {}
             }
         }
     }
 
-    /// Ends or renews locks. Returns when that is durable.
+    /// Ends or renews locks. Returns when that is durable. Only receipts that fail with `timeout` may have had their effect.
     ///
     /// # Errors
     /// A receipt is malformed or repeated, or the caller lacks a right. Nothing has changed then.
@@ -148,7 +161,7 @@ impl ShareSession {
             let all = locks.iter().map(|(offset, (_, owner))| {
                 (*owner, Acknowledgement { offsets: *offset..=*offset, outcome })
             });
-            self.shares.ask_leader(
+            self.shares.change_queue(
                 *id,
                 LeaderRequest::Acknowledge(
                     QueueKey { group: group.to_owned(), id: *id },
@@ -156,17 +169,14 @@ impl ShareSession {
                 ),
             )
         });
-        let mut failed: Option<FailedReceipts> = None;
+        let (mut positions, mut errors) = (Vec::new(), Vec::new());
         for (locks, result) in partitions.values().zip(join_all(send).await) {
             if let Err(error) = result {
-                let failed = failed.get_or_insert(FailedReceipts {
-                    positions: Vec::new(),
-                    error: without_redirect(error),
-                });
-                failed.positions.extend(locks.values().map(|(position, _)| position));
+                positions.extend(locks.values().map(|(position, _)| position));
+                errors.push(error);
             }
         }
-        Ok(failed)
+        Ok(main_error(errors).map(|error| FailedReceipts { positions, error }))
     }
 
     fn owner(&self, nonce: u64) -> LockOwner {
@@ -204,10 +214,14 @@ impl ShareSession {
         for ids in leaders {
             let request =
                 LeaderRequest::Take { group: group.to_owned(), ids: ids.clone(), owner, limits };
-            match self.shares.ask_leader(ids[0], request).await {
+            // A take that is given up may have locked records, which then wait for the end of their locks.
+            match self.shares.ask_leader_once(ids, request).await {
                 Ok(LeaderReply::Taken(taken)) => results.extend(taken),
                 other => {
-                    let error = other.err().unwrap_or_else(unexpected_reply);
+                    let mut error = other.err().unwrap_or_else(unexpected_reply);
+                    if error.code == ErrorCode::Timeout {
+                        error = ApiError::unavailable("the leader of a partition");
+                    }
                     results.extend(ids.iter().map(|id| (*id, Err(error.clone()))));
                 }
             }
@@ -231,7 +245,8 @@ impl ShareSession {
                 }
             })
         });
-        select_all(waits).await;
+        // A leader with too many waiting workers admits this one late.
+        let _ = timeout(time, select_all(waits)).await;
     }
 }
 
@@ -239,9 +254,4 @@ fn parse(receipt: &str) -> Option<(PartitionId, u64, u64)> {
     let [log, partition, offset, nonce] = Vec::from_iter(receipt.splitn(4, '.')).try_into().ok()?;
     let id = PartitionId::new(log.parse().ok()?, partition.parse().ok()?);
     Some((id, offset.parse().ok()?, u64::from_str_radix(nonce, 16).ok()?))
-}
-
-/// This worker can ask any node, so it needs no other address.
-fn without_redirect(error: ApiError) -> ApiError {
-    if error.code == ErrorCode::Elsewhere { ApiError::unavailable("the partition") } else { error }
 }

@@ -179,7 +179,7 @@ impl ShareSession {
     /// Offers the dead records of a group again. Returns their number.
     ///
     /// # Errors
-    /// `group-not-found`. After a failure of a partition, the others may have been retried.
+    /// `group-not-found`. After `timeout`, some records may have been retried.
     pub async fn retry(&self, group: &str) -> Result<u64, ApiError> {
         self.check_group(Operation::Read, group)?;
         let report = self.shares.existing(group, true).await?;

@@ -1,5 +1,6 @@
 //! The handle of share groups on a Pyramid, its subtree, and the way of a request to its shard.
 
+use crate::leaders::WaitRequest;
 use crate::mailboxes::{Mailboxes, SharedReceiver};
 use crate::memory::{PerBudget, ShareMemory};
 use crate::partition::reads::ReadLimits;
@@ -94,6 +95,8 @@ impl Shares {
         }));
         shares.offer(|shares, request| async move { shares.ask_own_shard(request).await });
         shares.offer(|shares, request| async move { shares.answer_as_leader(request).await });
+        shares
+            .offer(|shares, WaitRequest(wait)| async move { shares.answer_as_leader(wait).await });
         shares
     }
 

@@ -47,6 +47,9 @@ pub struct TakenRecords {
     pub(crate) is_alone: bool,
     /// The take has reached the end of the log.
     pub(crate) is_at_end: bool,
+    /// The take has ended before the read of its next record.
+    #[serde(skip)]
+    pub(crate) is_reading: bool,
 }
 
 /// Consecutive locked offsets.
@@ -62,6 +65,14 @@ pub struct LockedRange {
 
 /// The results of a take, for the partitions with records or an error.
 pub(crate) type TakeResults = Vec<(PartitionId, Result<TakenRecords, ApiError>)>;
+
+/// Why a call to a queue has failed.
+#[derive(Debug)]
+pub(crate) enum QueueCallError {
+    Failed(ApiError),
+    /// The queue has ended without a reply. It may have stored the change.
+    Interrupted,
+}
 
 /// The owner of some locks. Each method checks the rights of its caller.
 pub struct ShareWorker {
@@ -87,8 +98,36 @@ impl ShareWorker {
         &self,
         caller: &Caller,
         ids: &[PartitionId],
-        mut limits: TakeLimits,
+        limits: TakeLimits,
     ) -> Vec<(PartitionId, Result<TakenRecords, ApiError>)> {
+        let mut results = self.ask_queues(caller, ids, limits).await;
+        results.retain(|(_, taken)| !is_empty(taken));
+        results
+    }
+
+    /// Like `take`, but a read that is too slow is an error. So a partition without a result has no record to offer.
+    pub(crate) async fn take_or_fail(
+        &self,
+        caller: &Caller,
+        ids: &[PartitionId],
+        limits: TakeLimits,
+    ) -> TakeResults {
+        let mut results = self.ask_queues(caller, ids, limits).await;
+        for (_, taken) in results.iter_mut().filter(|(_, taken)| is_empty(taken)) {
+            let message =
+                "records wait, but their read from the disk or the bucket is slow; try again";
+            *taken = Err(ApiError::new(ErrorCode::Unavailable, message));
+        }
+        results
+    }
+
+    /// A result without records means that the read has not ended in time.
+    async fn ask_queues(
+        &self,
+        caller: &Caller,
+        ids: &[PartitionId],
+        mut limits: TakeLimits,
+    ) -> TakeResults {
         let opened = join_all(ids.iter().map(|id| async {
             self.check(caller, *id)?;
             self.shares.shen.records().confirm_leadership(*id).await?;
@@ -111,8 +150,11 @@ impl ShareWorker {
             };
             // The caller may drop this future after the queue has locked records.
             self.used.lock().expect("no holder panics").insert(id);
-            match call(&mailbox, deadline, request).await {
-                Ok(taken) if taken.ranges.is_empty() => {}
+            match call(&mailbox, deadline, request).await.map_err(QueueCallError::into_unavailable)
+            {
+                Ok(taken) if taken.ranges.is_empty() => {
+                    results.extend(taken.is_reading.then_some((id, Ok(taken))));
+                }
                 Ok(taken) => {
                     (has_records, deadline) = (true, deadline.min(Instant::now() + LINGER));
                     limits = limits.after(&taken);
@@ -121,7 +163,7 @@ impl ShareWorker {
                 Err(error) if has_records && error.code == ErrorCode::Timeout => {}
                 Err(error) => results.push((id, Err(error))),
             }
-            if limits.records_max == 0 || Instant::now() >= deadline {
+            if limits.records_max == 0 || !results.is_empty() && Instant::now() >= deadline {
                 break;
             }
         }
@@ -181,9 +223,8 @@ impl ShareWorker {
         all: Vec<Acknowledgement>,
     ) -> Result<(), ApiError> {
         self.check(caller, id)?;
-        self.shares
-            .acknowledge(&self.key(id), all.into_iter().map(|it| (self.owner, it)).collect())
-            .await
+        let all = all.into_iter().map(|it| (self.owner, it)).collect();
+        self.shares.acknowledge(&self.key(id), all).await.map_err(QueueCallError::into_unavailable)
     }
 
     /// Ends all its locks. Each counts as a failed attempt.
@@ -207,6 +248,10 @@ impl ShareWorker {
             self.shares.shen.view().log_by_number(id.log)?.name.as_str(),
         )
     }
+}
+
+fn is_empty(taken: &Result<TakenRecords, ApiError>) -> bool {
+    taken.as_ref().is_ok_and(|it| it.ranges.is_empty())
 }
 
 impl TakeLimits {
@@ -244,11 +289,39 @@ impl Shares {
         &self,
         key: &QueueKey,
         all: Vec<(LockOwner, Acknowledgement)>,
-    ) -> Result<(), ApiError> {
+    ) -> Result<(), QueueCallError> {
         // A renewal writes nothing, so nothing else would tell a deposed leader.
         self.shen.records().confirm_leadership(key.id).await?;
         let message = |reply| QueueMessage::Acknowledge(all, reply);
         call(&self.open_queue(key)?, Instant::now() + COMMIT_TIMEOUT, message).await.map(drop)
+    }
+}
+
+impl QueueCallError {
+    /// For a caller that then looks for the next leader.
+    fn into_unavailable(self) -> ApiError {
+        self.into_error(ErrorCode::Unavailable, "its locks have ended")
+    }
+
+    /// For a caller that repeats a change after `unavailable`.
+    pub(crate) fn into_timeout(self) -> ApiError {
+        self.into_error(ErrorCode::Timeout, "the change may or may not be stored")
+    }
+
+    fn into_error(self, code: ErrorCode, effect: &str) -> ApiError {
+        match self {
+            QueueCallError::Failed(error) => error,
+            QueueCallError::Interrupted => ApiError::new(
+                code,
+                format!("the queue has changed its leader or was reset meanwhile, and {effect}"),
+            ),
+        }
+    }
+}
+
+impl From<ApiError> for QueueCallError {
+    fn from(error: ApiError) -> QueueCallError {
+        QueueCallError::Failed(error)
     }
 }
 
@@ -257,22 +330,19 @@ pub(crate) async fn call<T>(
     mailbox: &mpsc::Sender<QueueMessage>,
     deadline: Instant,
     message: impl FnOnce(Reply<T>) -> QueueMessage,
-) -> Result<T, ApiError> {
+) -> Result<T, QueueCallError> {
     let (reply, mut result) = oneshot::channel();
     let exchange = async {
-        mailbox.send(message(reply)).await.ok()?;
-        (&mut result).await.ok()
+        let sent = mailbox.send(message(reply)).await;
+        sent.map_err(|_| ApiError::unavailable("the queue"))?;
+        Ok((&mut result).await.map_err(|_| QueueCallError::Interrupted)??)
     };
     match timeout_at(deadline, exchange).await {
-        Ok(replied) => replied.unwrap_or_else(|| {
-            let message =
-                "the queue has changed its leader or was reset meanwhile, and its locks have ended";
-            Err(ApiError::new(ErrorCode::Unavailable, message))
-        }),
+        Ok(replied) => replied,
         Err(_) => {
             result.close();
             let message = "the queue has not answered in time; see `pyralog group describe`";
-            result.try_recv().unwrap_or_else(|_| Err(ApiError::new(ErrorCode::Timeout, message)))
+            Ok(result.try_recv().map_err(|_| ApiError::new(ErrorCode::Timeout, message))??)
         }
     }
 }

@@ -22,6 +22,7 @@ use crate::peers::Peers;
 use crate::shen::{NodeIdentity, ShenSettings};
 use crate::tier::Tier;
 use log_metadata::DirectoryViewCache;
+use partitions::LeaderlessSince;
 use pyralog_directory::Directory;
 use pyralog_model::{ApiError, ClusterId, ErrorCode, LogNumber, NodeNumber};
 use pyralog_partition::{Circles, PartitionRegistry};
@@ -44,6 +45,7 @@ pub struct ClusterView {
     /// `None` if this node has no bucket.
     pub(crate) tier: Option<Tier>,
     views: Arc<DirectoryViewCache>,
+    leaderless: Arc<LeaderlessSince>,
     pub(crate) schemas: Arc<crate::schema_log::FollowedSchemas>,
 }
 
@@ -65,6 +67,7 @@ impl ClusterView {
             tier: None,
             planner: SharedPlannerState::default(),
             views: Arc::default(),
+            leaderless: Arc::default(),
             schemas: Arc::default(),
         }
     }

@@ -59,9 +59,11 @@ pub async fn retry(
     WithLogs(context): WithLogs,
     PathName(name): PathName,
 ) -> Result<Json<RetryResponse>, HttpError> {
-    let retried = session(&context)?.retry(&name).await?;
-    context.caller.record("retry", &format!("group {name}"));
-    Ok(Json(RetryResponse { retried }))
+    let retried = session(&context)?.retry(&name).await;
+    if retried.as_ref().err().is_none_or(|error| error.code == ErrorCode::Timeout) {
+        context.caller.record("retry", &format!("group {name}"));
+    }
+    Ok(Json(RetryResponse { retried: retried? }))
 }
 
 /// `POST /v1/groups/{name}/take`.
@@ -85,10 +87,11 @@ pub async fn take(
         .rate(QuotaKind::Consume)
         .map_or(TAKE_BYTES_MAX, |rate| TAKE_BYTES_MAX.min(rate as usize));
     let session = session(&context)?;
+    let (wait, stopped) = (Duration::from_millis(wait_ms), async { _ = context.stopped().await });
     let mut batch = tokio::select! {
         biased;
-        batch = session.take(&name, &request.log, records_max as usize, bytes_max, Duration::from_millis(wait_ms)) => batch?,
-        error = context.interrupted() => return Err(error),
+        batch = session.take(&name, &request.log, records_max as usize, bytes_max, wait, stopped) => batch?,
+        error = context.revoked() => return Err(error),
     };
     let mut response = TakeResponse { records: Vec::new(), lock_ms: None };
     for (id, taken) in std::mem::take(&mut batch.partitions) {

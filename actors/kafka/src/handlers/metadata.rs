@@ -20,6 +20,7 @@ use crate::request::{CloseReason, KafkaRequest};
 use crate::response::KafkaResponse;
 use crate::wire::{MalformedMessage, WireWriter};
 use pyralog_model::{ErrorCode, LogName, LogNameError, NodeNumber, PartitionId, ResourceType};
+use pyralog_shares::SHARE_STATE_LOG;
 use pyralog_shen::{CreateLog, LogMetadata, PartitionCopies};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -182,6 +183,9 @@ pub(crate) async fn handle(
     let format = body.format;
     // A share consumer drops its acknowledgements for each partition that seems to have no leader.
     context.view().wait_for_leaders_after_pause(|| body.topics.logs(context)).await;
+    if context.view().log(SHARE_STATE_LOG).is_some() {
+        context.view().wait_for_new_epochs(&body.topics.logs(context)).await;
+    }
     let down = context.view().offline_brokers(context.listener_name(addresses));
     let mut out = WireWriter::new(request.is_flexible(), 256 + 2 * request.body.len());
     write_brokers(context, addresses, request.version, &mut out);

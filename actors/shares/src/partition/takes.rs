@@ -98,6 +98,7 @@ impl RunningQueue {
                 continue;
             }
             (take.taken.lock, has_replied) = (self.queue.settings.lock, true);
+            take.taken.is_reading = is_blocked;
             let result =
                 filled.err().filter(|_| take.taken.ranges.is_empty()).map_or(Ok(take.taken), Err);
             if let Err(Ok(unsent)) = take.request.reply.send(result) {

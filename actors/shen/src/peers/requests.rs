@@ -3,9 +3,11 @@
 //! They use the connections of the records instead of the control link. So a response may be large and
 //! slow, and the receiver knows every log that the caller knows.
 
+use super::PeerNode;
 use super::protocol::{PeerRequest, PeerResponse};
 use crate::shen::Shen;
 use crate::view::ClusterView;
+use bytes::Bytes;
 use pyralog_cluster::{NodeMessage, NodeRequest, request_service};
 use pyralog_model::{ApiError, NodeNumber, PartitionId};
 
@@ -46,6 +48,22 @@ impl Shen {
     ) -> Result<R::Response, ApiError> {
         self.records().while_leader(partition, node, self.ask(node, request)).await
     }
+
+    /// Sends a request that changes something to the leader of these partitions. It gives up only after other
+    /// nodes have taken over all of them, because a new epoch often has the same leader.
+    ///
+    /// # Errors
+    /// `timeout` if the node may have executed the request; otherwise as `ask`.
+    pub async fn ask_leader_once<R: NodeRequest>(
+        &self,
+        partitions: &[PartitionId],
+        node: NodeNumber,
+        request: R,
+    ) -> Result<R::Response, ApiError> {
+        let (peer, call) = (self.view().peer(node)?, PeerRequest::Call(R::SERVICE.into()));
+        let sent = peer.call_once(call, vec![request.encode().into()]);
+        decode_response(&peer, self.records().until_replaced(partitions, node, sent).await?)
+    }
 }
 
 impl ClusterView {
@@ -56,10 +74,17 @@ impl ClusterView {
         request: R,
     ) -> Result<R::Response, ApiError> {
         let (peer, call) = (self.peer(node)?, PeerRequest::Call(R::SERVICE.into()));
-        match peer.call(call, vec![request.encode().into()]).await? {
-            (PeerResponse::Called, response) => R::Response::decode(&response),
-            _ => None,
-        }
-        .ok_or_else(|| peer.unexpected())
+        decode_response(&peer, peer.call(call, vec![request.encode().into()]).await?)
     }
+}
+
+fn decode_response<T: NodeMessage>(
+    peer: &PeerNode,
+    response: (PeerResponse, Bytes),
+) -> Result<T, ApiError> {
+    match response {
+        (PeerResponse::Called, response) => T::decode(&response),
+        _ => None,
+    }
+    .ok_or_else(|| peer.unexpected())
 }

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body;
 use hyper::{Request, Response};
+use pyralog_cluster::CallServiceId;
 use pyralog_model::{ApiError, ErrorCode, Isolation, Offset, PartitionId};
 use pyralog_pharaoh::DirectoryCopyState;
 use std::sync::Arc;
@@ -19,10 +20,12 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-/// Requests that are answered at the same time, besides those that wait for records.
+/// Requests that are answered at the same time, besides the two kinds below.
 const REQUESTS_MAX: usize = 256;
 /// Requests that wait for records at the same time.
 const WAITING_MAX: usize = 4_096;
+/// Takes and acknowledgements at the same time. They wait for requests to shards, so they must not use their slots.
+const QUEUE_REQUESTS_MAX: usize = 256;
 /// Bytes of requests that are in memory at the same time.
 const RECEIVED_BYTES_MAX: usize = 64 << 20;
 // Otherwise the longest request would wait for ever.
@@ -46,6 +49,7 @@ pub struct PeerService {
     shen: Shen,
     requests: Arc<Semaphore>,
     waiting: Arc<Semaphore>,
+    queue_requests: Arc<Semaphore>,
     received_bytes: Arc<Semaphore>,
 }
 
@@ -59,6 +63,7 @@ impl PeerService {
             shen: shen.for_own_partitions().for_scans(),
             requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
             waiting: Arc::new(Semaphore::new(WAITING_MAX)),
+            queue_requests: Arc::new(Semaphore::new(QUEUE_REQUESTS_MAX)),
             received_bytes: Arc::new(Semaphore::new(RECEIVED_BYTES_MAX)),
         }
     }
@@ -113,8 +118,14 @@ impl PeerService {
 
     async fn answer(&self, head: &[u8], payload: Bytes) -> Answer {
         let RequestHead { directory_index, request } = decode(head)?;
-        let waits = matches!(request, PeerRequest::WaitForRecords(_));
-        let slots = if waits { &self.waiting } else { &self.requests };
+        let slots = match request {
+            PeerRequest::WaitForRecords(_) => &self.waiting,
+            PeerRequest::Call(id) if id == u16::from(CallServiceId::ShareWaits) => &self.waiting,
+            PeerRequest::Call(id) if id == u16::from(CallServiceId::ShareQueues) => {
+                &self.queue_requests
+            }
+            _ => &self.requests,
+        };
         let _slot = acquire(slots, 1).await?;
         self.wait_for_directory(directory_index, &request).await?;
         handle(&self.shen, request, payload).await

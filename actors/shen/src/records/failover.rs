@@ -16,6 +16,8 @@ use tokio::time::{Instant, sleep};
 pub(super) const FAILOVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the next attempt.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a replaced leader may still take to say whether it has made a change.
+const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Records {
     /// Executes a read on the leader of the partition.
@@ -39,7 +41,11 @@ impl Records {
     }
 
     /// Repeats an attempt while it fails because the leader of one of these partitions changes.
-    pub(super) async fn repeat_during_failover<T, F>(
+    /// An attempt that may have made a change must fail with `timeout`.
+    ///
+    /// # Errors
+    /// The error of the last attempt.
+    pub async fn repeat_during_failover<T, F>(
         &self,
         partitions: &[PartitionId],
         attempt: impl Fn() -> F,
@@ -92,6 +98,33 @@ impl Records {
             biased;
             response = response => response,
             () = deposed => Err(ApiError::unavailable("the partition")),
+        }
+    }
+
+    /// Waits for the response to a change, but only briefly once other nodes lead all these partitions.
+    pub(crate) async fn until_replaced<T>(
+        &self,
+        partitions: &[PartitionId],
+        node: NodeNumber,
+        response: impl Future<Output = Result<T, ApiError>>,
+    ) -> Result<T, ApiError> {
+        let has_other_leader = |id: &PartitionId| {
+            let leader = self.view.partition_copies(*id).and_then(|copies| copies.leader);
+            leader.is_some_and(|leader| leader != node)
+        };
+        let replaced = async {
+            while !partitions.iter().all(has_other_leader) {
+                sleep(LEADER_CHECK_INTERVAL).await;
+            }
+            sleep(LAST_RESPONSE_TIMEOUT).await;
+        };
+        tokio::select! {
+            biased;
+            response = response => response,
+            () = replaced => {
+                let message = "another node took over the partition; the change may or may not be made";
+                Err(ApiError::new(ErrorCode::Timeout, message))
+            }
         }
     }
 }

@@ -9,7 +9,8 @@ use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, NodeNumber, PartitionId, S
 use pyralog_partition::{
     PartitionLeader, ServedPartition, earlier_stores_of, is_replicated, stores_of,
 };
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -18,6 +19,29 @@ use tokio::time::{Instant, sleep};
 pub(crate) const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// A node that was paused has its links and circles again within this time.
 const RECOVERY_AFTER_PAUSE: Duration = Duration::from_secs(2);
+/// A partition that has no leader for longer is not waited for.
+const NEW_EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The epoch after which each partition was last seen without a leader, and when that was first seen.
+#[derive(Debug, Default)]
+pub(super) struct LeaderlessSince(Mutex<BTreeMap<PartitionId, (Option<LeaderEpoch>, Instant)>>);
+
+impl LeaderlessSince {
+    /// Notes that a partition has no leader. True if that is new.
+    fn is_recent(&self, id: PartitionId, epoch: Option<LeaderEpoch>) -> bool {
+        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = seen.entry(id).or_insert((epoch, Instant::now()));
+        if known.0 != epoch {
+            *known = (epoch, Instant::now());
+        }
+        known.1.elapsed() < NEW_EPOCH_TIMEOUT
+    }
+
+    fn forget_deleted(&self, directory: &Directory) {
+        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        seen.retain(|id, _| directory.placement(*id).is_some());
+    }
+}
 
 /// The copies of a partition, as this node knows them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -101,6 +125,26 @@ impl ClusterView {
         let deadline = Instant::now() + RECOVERY_AFTER_PAUSE;
         while was_paused() && Instant::now() < deadline && lacks_leader() {
             sleep(LEADER_CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Waits briefly while partitions of these logs begin a new epoch, which their last leader may continue.
+    pub async fn wait_for_new_epochs(&self, logs: &[Arc<LogMetadata>]) {
+        let is_beginning = |id: PartitionId, down: &BTreeSet<NodeNumber>| {
+            let Some(copies) = self.partition_copies(id) else { return false };
+            copies.leader.is_none()
+                && copies.in_sync.first().is_some_and(|last| !down.contains(last))
+                && self.leaderless.is_recent(id, copies.epoch)
+        };
+        let count_beginning = || {
+            let (ids, down) =
+                (logs.iter().flat_map(|log| log.partition_ids()), self.pyramids_down());
+            ids.filter(|id| is_beginning(*id, &down)).count()
+        };
+        let deadline = Instant::now() + NEW_EPOCH_TIMEOUT;
+        while count_beginning() > 0 && Instant::now() < deadline {
+            sleep(LEADER_CHECK_INTERVAL).await;
+            self.leaderless.forget_deleted(&self.hub.directory());
         }
     }
 

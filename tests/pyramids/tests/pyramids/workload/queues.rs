@@ -28,15 +28,25 @@ const SETTINGS: [(&str, &str); 5] = [
 
 #[derive(Default)]
 pub struct QueueModel {
-    /// The records that a worker has accepted, each with the time at which this cluster confirmed that.
-    accepted: RefCell<BTreeMap<(PartitionId, u64), Option<Duration>>>,
+    accepted: RefCell<BTreeMap<(PartitionId, u64), Acceptances>>,
+}
+
+/// What the workers know about the acceptances of one record.
+#[derive(Default)]
+struct Acceptances {
+    /// How many were sent, and not refused for certain.
+    possible: u32,
+    /// When this cluster confirmed one.
+    confirmed_at: Option<Duration>,
 }
 
 impl QueueModel {
     /// Work can repeat after a restore. The offsets after the restored end get new records.
     pub fn continue_from(&self, lost: &QueueModel, restored: &PartitionModel) {
-        let kept = lost.accepted.take().into_keys().filter(|(_, offset)| *offset < restored.sent());
-        self.accepted.replace(kept.map(|record| (record, None)).collect());
+        let mut kept = lost.accepted.take();
+        kept.retain(|(_, offset), _| *offset < restored.sent());
+        kept.values_mut().for_each(|it| it.confirmed_at = None);
+        self.accepted.replace(kept);
     }
 
     /// Does the remaining work. Then each record must have been accepted.
@@ -49,8 +59,10 @@ impl QueueModel {
             return Err(format!("{busy:?}"));
         }
         for model in cluster.partitions().iter().filter(|it| it.log == LOG) {
-            let skipped = (0..model.sent())
-                .find(|offset| !self.accepted.borrow().contains_key(&(model.id, *offset)));
+            let accepted = self.accepted.borrow();
+            let skipped = (0..model.sent()).find(|offset| {
+                accepted.get(&(model.id, *offset)).is_none_or(|it| it.possible == 0)
+            });
             require!(
                 skipped.is_none(),
                 "the queue is empty, but has skipped offset {skipped:?} of {model}"
@@ -65,8 +77,16 @@ impl QueueModel {
         let (began, records_max) =
             (elapsed(), if may_fail { 1 + cluster.random.below(40) } else { 500 });
         let batch = ask(cluster, async move |session| {
-            let take =
-                || session.take(GROUP, LOG, records_max, 1 << 20, Duration::from_millis(200));
+            let take = || {
+                session.take(
+                    GROUP,
+                    LOG,
+                    records_max,
+                    1 << 20,
+                    Duration::from_millis(200),
+                    std::future::pending(),
+                )
+            };
             match take().await {
                 Err(error) if error.code == ErrorCode::GroupNotFound => {
                     session
@@ -91,7 +111,8 @@ impl QueueModel {
             for record in decode_batches(records.batches.concat().into()).0 {
                 let offset = record.offset;
                 model.check_range("a take", offset, offset + 1, &[record]);
-                let confirmed = self.accepted.borrow().get(&(*id, offset)).copied().flatten();
+                let confirmed =
+                    self.accepted.borrow().get(&(*id, offset)).and_then(|it| it.confirmed_at);
                 require!(
                     confirmed.is_none_or(|at| at >= began),
                     "offset {offset} of {model} is offered after its acceptance"
@@ -105,18 +126,30 @@ impl QueueModel {
             1 => LockOutcome::Release(None),
             _ => LockOutcome::Accept,
         };
-        let accepted = || taken.iter().filter(|_| outcome == LockOutcome::Accept);
-        accepted().for_each(|record| _ = self.accepted.borrow_mut().entry(*record).or_default());
+        let accepted = if outcome == LockOutcome::Accept { &taken[..] } else { &[] };
+        for record in accepted {
+            self.accepted.borrow_mut().entry(*record).or_default().possible += 1;
+        }
         let receipts = Vec::from_iter(taken.iter().map(|(id, offset)| batch.receipt(*id, *offset)));
         let failed =
             ask(cluster, async move |session| session.acknowledge(GROUP, &receipts, outcome).await)
                 .await?;
-        failed.map_or(Ok(()), |it| Err(it.error.message))?;
-        for record in accepted() {
-            let earlier = self.accepted.borrow_mut().insert(*record, Some(elapsed())).flatten();
-            require!(earlier.is_none(), "two acceptances of {record:?} are confirmed");
-            count("queues: accepted records");
+        let mut known = self.accepted.borrow_mut();
+        for (position, record) in accepted.iter().enumerate() {
+            // The model of a restored cluster may have taken the entry.
+            let Some(known) = known.get_mut(record) else { continue };
+            match failed.as_ref().filter(|it| it.positions.contains(&position)) {
+                Some(failed) => {
+                    known.possible -= u32::from(failed.error.code != ErrorCode::Timeout)
+                }
+                None => {
+                    let earlier = known.confirmed_at.replace(elapsed());
+                    require!(earlier.is_none(), "two acceptances of {record:?} are confirmed");
+                    count("queues: accepted records");
+                }
+            }
         }
+        failed.map_or(Ok(()), |it| Err(it.error.message))?;
         Ok(taken.len())
     }
 }
