@@ -6,6 +6,7 @@
 mod deleted;
 mod earlier;
 pub(crate) mod members;
+mod parked_map;
 pub(crate) mod queues;
 pub(crate) mod records;
 mod replay;

@@ -1,5 +1,6 @@
 //! The stored queues of a shard: their loads, their fenced writes, and their parked records.
 
+use super::parked_map::{PARKED_BYTES, ParkedMap};
 use super::records::{QueueGeneration, StateKey, StateRecord, StoredQueue, WritePosition};
 use super::requests::{QueueReport, QueueRequest, ShardReply};
 use super::state::{ShardState, does_not_read};
@@ -12,8 +13,6 @@ use std::collections::BTreeMap;
 
 /// The most parked records in one reply or write.
 pub(crate) const KEYS_PER_MESSAGE: usize = 50_000;
-/// The memory of a key in a B-tree that grows at its end, whose nodes are half full.
-const KEY_BYTES: usize = 34;
 
 /// The queues of a group in one log, by partition.
 pub(super) type LogQueues = BTreeMap<u32, StoredQueue>;
@@ -21,20 +20,20 @@ pub(super) type LogQueues = BTreeMap<u32, StoredQueue>;
 /// The parked records of all queues.
 #[derive(Debug, Default)]
 pub(super) struct ParkedKeys {
-    pub(super) by_generation: BTreeMap<QueueGeneration, BTreeMap<u64, Parked>>,
+    pub(super) by_generation: BTreeMap<QueueGeneration, ParkedMap>,
     /// The generations without a queue. Their keys are deleted in the background.
     abandoned: Vec<QueueGeneration>,
     pub(super) last_generation: QueueGeneration,
+    count: usize,
     dead: usize,
 }
 
 impl ParkedKeys {
     pub(super) fn set(&mut self, generation: QueueGeneration, offset: u64, parked: Option<Parked>) {
         let keys = self.by_generation.entry(generation).or_default();
-        let old = match parked {
-            Some(parked) => keys.insert(offset, parked),
-            None => keys.remove(&offset),
-        };
+        let old = keys.set(offset, parked);
+        self.count += usize::from(parked.is_some());
+        self.count -= usize::from(old.is_some());
         self.dead += usize::from(parked == Some(Parked::DEAD));
         self.dead -= usize::from(old == Some(Parked::DEAD));
         if keys.is_empty() {
@@ -51,11 +50,7 @@ impl ParkedKeys {
     }
 
     fn of(&self, generation: QueueGeneration, from: u64) -> impl Iterator<Item = (u64, Parked)> {
-        self.by_generation
-            .get(&generation)
-            .into_iter()
-            .flat_map(move |keys| keys.range(from..))
-            .map(|(offset, it)| (*offset, *it))
+        self.by_generation.get(&generation).into_iter().flat_map(move |keys| keys.iter_from(from))
     }
 
     /// Counts only the offsets before `end`.
@@ -121,10 +116,9 @@ impl ParkedKeys {
 
 impl ShardState {
     pub(crate) fn bytes(&self) -> PerBudget<usize> {
-        let keys: usize = self.parked.by_generation.values().map(BTreeMap::len).sum();
         PerBudget {
-            unfinished: (keys - self.parked.dead) * KEY_BYTES,
-            dead: self.parked.dead * KEY_BYTES,
+            unfinished: (self.parked.count - self.parked.dead) * PARKED_BYTES,
+            dead: self.parked.dead * PARKED_BYTES,
         }
     }
 
