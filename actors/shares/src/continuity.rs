@@ -1,8 +1,12 @@
 //! Says which offsets of a stored state still mean the same records.
 
+use crate::queue::stored::{EpochGap, QueueState};
 use crate::shares::Shares;
 use pyralog_model::{ApiError, Durability, LeaderEpoch, LogNumber, PartitionId};
-use pyralog_shen::{Watermarks, is_epoch_gap};
+use pyralog_shen::{Watermarks, is_epoch_gap, last_epoch_with_gap_to};
+
+/// Each write of a queue has its gaps. Only those since the last upload of its log are needed.
+const GAPS_MAX: usize = 16;
 
 /// Why an evicted queue does not run in a restored log.
 pub(crate) const EVICTED: &str = "the group does not know which records are finished, because share_memory was full while \
@@ -36,11 +40,15 @@ impl Shares {
         id: PartitionId,
         log: LogNumber,
         epoch: LeaderEpoch,
+        gaps: &[EpochGap],
     ) -> Result<u64, ApiError> {
         let epoch_end = async || {
-            Ok::<_, ApiError>(
-                self.all_nodes.records().epoch_end(id, epoch).await?.map(|(_, end)| end.0),
-            )
+            let found = self.all_nodes.records().epoch_end(id, epoch).await?;
+            Ok::<_, ApiError>(found.map(|(last, end)| {
+                // A diverged backup has no record from after a gap, and the lost ones instead.
+                let lacking = gaps.iter().filter(|gap| is_epoch_gap(last, gap.epoch));
+                lacking.map(|gap| gap.offset).fold(end.0, u64::min)
+            }))
         };
         if log == id.log {
             return Ok(epoch_end().await?.unwrap_or(0));
@@ -51,6 +59,26 @@ impl Shares {
             Some(end) => Ok(epoch_end().await?.unwrap_or(u64::MAX).min(end.0)),
             None => Ok(0),
         }
+    }
+
+    /// Returns the `unchanged_end` of a stored state, and updates its gaps for the partition's current epoch.
+    pub(crate) async fn continue_state(
+        &self,
+        id: PartitionId,
+        state: &mut QueueState,
+        now: LeaderEpoch,
+    ) -> Result<u64, ApiError> {
+        let is_continuous = state.log == id.log && !may_have_gone_back(state.epoch, now);
+        let gaps = if is_continuous { &[] } else { &state.gaps[..] };
+        let end = self.unchanged_end(id, state.log, state.epoch, gaps).await?;
+        state.gaps.retain(|gap| is_continuous || gap.offset < end);
+        let known = state.gaps.last().map_or(LeaderEpoch(0), |gap| gap.epoch);
+        if let Some(before) = last_epoch_with_gap_to(now).filter(|before| known <= *before) {
+            let found = self.shen.records().epoch_end(id, before).await?;
+            state.gaps.extend(found.map(|(_, end)| EpochGap { epoch: now, offset: end.0 }));
+            state.gaps.drain(..state.gaps.len().saturating_sub(GAPS_MAX));
+        }
+        Ok(end)
     }
 
     /// True if a log in memory may have lost records of a stored queue, in an unknown number. Such a log skips offsets

@@ -227,7 +227,7 @@ impl Shares {
         key: &QueueKey,
         stored: &mut QueueReport,
     ) -> Result<(), ApiError> {
-        let end = self.unchanged_end(key.id, stored.log_number, stored.epoch).await?;
+        let end = self.unchanged_end(key.id, stored.log_number, stored.epoch, &stored.gaps).await?;
         if end < stored.next {
             let request = QueueRequest::Report { generation: stored.generation, end };
             let request = GroupRequest::Queue {

@@ -33,7 +33,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
-use stored::{DeathCause, Parked, QueueCounts};
+use stored::{DeathCause, EpochGap, Parked, QueueCounts};
 
 /// The most delayed records, and the most dead ones that `retry` can offer again.
 pub(crate) const PARKED_MAX: usize = 1_000_000;
@@ -96,6 +96,7 @@ pub(crate) struct Queue {
     delays: Delays,
     dead: Vec<u64>,
     counts: QueueCounts,
+    gaps: Vec<EpochGap>,
     /// No lock expires earlier.
     expiry_ms_min: i64,
     /// No delayed or dead record has a lower offset.

@@ -42,7 +42,7 @@ pub use peers::{
     PeerService, PeerTransport, Peers,
 };
 pub use pyralog_log::{ActiveProducer, RetentionTime};
-pub use pyralog_ouroboros::{is_epoch_gap, last_epoch_before_gap};
+pub use pyralog_ouroboros::{is_epoch_gap, last_epoch_before_gap, last_epoch_with_gap_to};
 pub use pyralog_partition::DiskSpace;
 pub use pyralog_partition::{AppendResponse, FoundRecord, PendingAppend, Watermarks};
 pub use records::{

@@ -54,7 +54,7 @@ impl RunningQueue {
         records.confirm_leadership(id).await?;
         let loaded =
             ask(QueueRequest::Load { writer: shares.entropy.next_u64() | 1, log: id.log }).await?;
-        let ShardReply::Loaded { group, position, state, earlier } = loaded else {
+        let ShardReply::Loaded { group, position, mut state, earlier } = loaded else {
             return Err(unexpected_reply());
         };
         records.confirm_leadership(id).await?;
@@ -74,7 +74,7 @@ impl RunningQueue {
             return Err(ApiError::new(ErrorCode::RequestInvalid, EVICTED));
         }
         let watermarks = records.watermarks(id)?;
-        let end = shares.unchanged_end(id, state.log, state.epoch).await?;
+        let end = shares.continue_state(id, &mut state, watermarks.epoch).await?;
         let mut queue = Queue::load(ShareSettings::parse(&group.settings)?, &state, end);
         let mut from = Some(0);
         while let Some(offset) = from {

@@ -26,6 +26,7 @@ impl Queue {
             delays: Delays::default(),
             dead: Vec::new(),
             counts: state.counts,
+            gaps: state.gaps.clone(),
             expiry_ms_min: i64::MAX,
             parked_offset_min: u64::MAX,
             is_changed: next < state.next,
@@ -90,6 +91,7 @@ impl Queue {
             next: self.next,
             unfinished: self.unfinished(),
             counts: self.counts,
+            gaps: self.gaps.clone(),
         };
         (changes, state)
     }

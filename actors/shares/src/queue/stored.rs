@@ -16,6 +16,16 @@ pub(crate) struct QueueState {
     pub(crate) next: u64,
     pub(crate) unfinished: Vec<UnfinishedRun>,
     pub(crate) counts: QueueCounts,
+    /// The last places at which the partition has gone back, in ascending order.
+    pub(crate) gaps: Vec<EpochGap>,
+}
+
+/// A recovery or a restore has skipped epochs. A backup from before that may have other records from this offset on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EpochGap {
+    /// One of the epochs after the gap.
+    pub(crate) epoch: LeaderEpoch,
+    pub(crate) offset: u64,
 }
 
 /// Consecutive offsets that are available, locked or dying.

@@ -61,7 +61,7 @@ impl ParkedKeys {
         (partition, generation, state): (u32, QueueGeneration, &QueueState),
         end: u64,
     ) -> QueueReport {
-        let QueueState { log: log_number, epoch, next, ref unfinished, counts } = *state;
+        let QueueState { log: log_number, epoch, next, ref unfinished, counts, ref gaps } = *state;
         let is_evicted = state.is_evicted();
         let next = if is_evicted { 0 } else { next.min(end) };
         let mut report = QueueReport {
@@ -74,6 +74,7 @@ impl ParkedKeys {
             start: next,
             first_due: next,
             counts,
+            gaps: gaps.clone(),
             is_evicted,
             ..Default::default()
         };

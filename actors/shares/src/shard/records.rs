@@ -101,7 +101,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
     })
 }
 
-/// Decodes a value that ends with a `QueueState`. Its last field may be missing, and is 0 then.
+/// Decodes a value that ends with a `QueueState`. Its last two fields may be missing, and are 0 and empty then.
 pub(super) fn decode_queue<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
-    decode(&[bytes, &[0]].concat())
+    decode(&[bytes, &[0, 0]].concat())
 }

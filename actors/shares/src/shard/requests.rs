@@ -4,7 +4,7 @@ use super::members::{ShareHeartbeat, ShareHeartbeatResult};
 use super::records::{QueueGeneration, StoredShareGroup, WritePosition};
 use crate::admin::SettingChanges;
 use crate::memory::PerBudget;
-use crate::queue::stored::{Parked, ParkedChanges, QueueCounts, QueueState};
+use crate::queue::stored::{EpochGap, Parked, ParkedChanges, QueueCounts, QueueState};
 use pyralog_access::StoredCaller;
 use pyralog_api::ShareMember;
 use pyralog_cluster::{CallServiceId, NodeRequest};
@@ -144,6 +144,7 @@ pub(crate) struct QueueReport {
     pub(crate) dying: u64,
     pub(crate) dead: u64,
     pub(crate) counts: QueueCounts,
+    pub(crate) gaps: Vec<EpochGap>,
     /// The offsets are unknown then.
     pub(crate) is_evicted: bool,
 }

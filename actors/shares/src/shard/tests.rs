@@ -7,7 +7,7 @@ use super::requests::{GroupReport, GroupRequest, QueueRequest, ShardReply, Shard
 use super::state::{QUEUES_MAX, ShardState};
 use crate::admin::SettingChanges;
 use crate::queue::QueueTime;
-use crate::queue::stored::{DeathCause, Parked, QueueState, UnfinishedRun};
+use crate::queue::stored::{DeathCause, EpochGap, Parked, QueueState, UnfinishedRun};
 use pyralog_access::Caller;
 use pyralog_env::WallMillis;
 use pyralog_model::{ApiError, ErrorCode, LeaderEpoch, LogNumber};
@@ -379,29 +379,41 @@ fn the_records_of_version_1_are_read_and_written() {
     shard.ask(GroupRequest::Configure { changes, author, validate_only: false }).unwrap();
     shard.queue(QueueRequest::Load { writer: 1, log: LogNumber(9) }).unwrap();
     shard.write(1, 1, 10).unwrap();
-    let mut short = TestShard::default();
-    for line in include_str!("../../fixtures/v1-short.records").lines() {
-        let bytes = |hex: &str| {
-            let pairs = (0..hex.len()).step_by(2).map(|at| &hex[at..at + 2]);
-            Vec::from_iter(pairs.map(|it| u8::from_str_radix(it, 16).unwrap()))
-        };
-        let (key, value) = line.split_once(':').unwrap();
-        short.log.push(StateRecord { key: bytes(key), value: Some(bytes(value)) });
-    }
-    short.fail_over(usize::MAX);
-    assert_eq!(short.report(), shard.report());
+    let read = |fixture: &str| {
+        let mut shard = TestShard::default();
+        for line in fixture.lines() {
+            let bytes = |hex: &str| {
+                let pairs = (0..hex.len()).step_by(2).map(|at| &hex[at..at + 2]);
+                Vec::from_iter(pairs.map(|it| u8::from_str_radix(it, 16).unwrap()))
+            };
+            let (key, value) = line.split_once(':').unwrap();
+            shard.log.push(StateRecord { key: bytes(key), value: Some(bytes(value)) });
+        }
+        shard.fail_over(usize::MAX);
+        shard.report()
+    };
+    assert_eq!(read(include_str!("../../fixtures/v1-short.records")), shard.report());
+    assert_eq!(read(include_str!("../../fixtures/v1.records")), shard.report());
+    let earlier = TestShard::with_earlier_queue().report();
+    assert_eq!(read(include_str!("../../fixtures/v1-earlier.records")), earlier);
+
+    let load = QueueRequest::Load { writer: 1, log: LogNumber(9) };
+    let Ok(ShardReply::Loaded { mut state, .. }) = shard.queue(load) else { panic!("no state") };
+    state.gaps.push(EpochGap { epoch: LeaderEpoch(100_001), offset: 7 });
+    let position = WritePosition { writer: 1, sequence: 2 };
+    shard.queue(QueueRequest::Write { position, changes: Vec::new(), state: Some(state) }).unwrap();
     let hex = |bytes: &[u8]| String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
-    for (mut shard, fixture) in [
-        (shard, include_str!("../../fixtures/v1.records")),
-        (TestShard::with_earlier_queue(), include_str!("../../fixtures/v1-earlier.records")),
-    ] {
+    let written = |mut shard: TestShard| {
         let report = shard.report();
         shard.fail_over(usize::MAX);
-        let lines = shard
-            .log
-            .iter()
-            .map(|it| format!("{}:{}\n", hex(&it.key), hex(it.value.as_deref().unwrap())));
-        assert_eq!(String::from_iter(lines), fixture);
         assert_eq!(shard.report(), report);
-    }
+        let line =
+            |it: &StateRecord| format!("{}:{}\n", hex(&it.key), hex(it.value.as_deref().unwrap()));
+        String::from_iter(shard.log.iter().map(line))
+    };
+    assert_eq!(written(shard), include_str!("../../fixtures/v1-gaps.records"));
+    assert_eq!(
+        written(TestShard::with_earlier_queue()),
+        include_str!("../../fixtures/v1-earlier-gaps.records")
+    );
 }
