@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import time
+import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -103,8 +104,12 @@ class Node:
     def request(self, path, body=None):
         data = None if body is None else json.dumps(body).encode()
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(f"http://{self.http}{path}", data, TIMEOUT_S) as response:
-            return json.load(response)
+        try:
+            with opener.open(f"http://{self.http}{path}", data, TIMEOUT_S) as response:
+                return json.load(response)
+        except urllib.error.HTTPError as error:
+            error.add_note(f"{self.name} {path}: {error.read().decode(errors='replace')}")
+            raise
 
     def metric(self, name: str) -> float:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))

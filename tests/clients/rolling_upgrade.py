@@ -8,6 +8,7 @@ If the earlier release has no transactions, they must be refused until the last 
 So must share groups.
 """
 
+import json
 import os
 import subprocess
 import sys
@@ -19,6 +20,7 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 from nodes import TIMEOUT_S, Node, three_pyramids, wait_until
+from tiering.servers.web import send
 from transactions.upgrade import (
     check_mixed_cluster,
     check_readers,
@@ -99,12 +101,31 @@ def create_share_group(pyramid: Node, binary: str) -> subprocess.CompletedProces
     return subprocess.run([binary, *words], capture_output=True, text=True, timeout=TIMEOUT_S)
 
 
+def leaders(pyramid: Node) -> list[str]:
+    def all_known() -> list[str] | None:
+        names = [one["leader"] for one in pyramid.request(f"/v1/logs/{LOG}")["partitions"]]
+        return names if all(names) else None
+
+    return wait_until(all_known, "the leaders")
+
+
+def finish_job(pyramid: Node) -> bool:
+    """Returns false if the lock has ended with its leader. Partitions return to a restarted node."""
+    before = leaders(pyramid)
+    [job] = pyramid.request("/v1/groups/workers/take", {"log": LOG, "wait_ms": 10_000})["records"]
+    body = json.dumps({"receipts": [job["receipt"]]}).encode()
+    response = json.loads(send(pyramid.http, "POST", "/v1/groups/workers/accept", body).body)
+    if response == {"acknowledged": 1}:
+        return True
+    assert response["error"]["code"] in ("lock-lost", "timeout"), response
+    assert leaders(pyramid)[job["partition"]] != before[job["partition"]], response
+    return False
+
+
 def check_share_group(pyramids: list[Node], binary: str) -> None:
     wait_until(lambda: create_share_group(pyramids[0], binary).returncode == 0, "a share group")
     for pyramid in pyramids:
-        taken = pyramid.request("/v1/groups/workers/take", {"log": LOG, "wait_ms": 10_000})
-        receipts = {"receipts": [taken["records"][0]["receipt"]]}
-        assert pyramid.request("/v1/groups/workers/accept", receipts) == {"acknowledged": 1}
+        wait_until(partial(finish_job, pyramid), f"a job on {pyramid.name}")
 
 
 def check_new_disks(pyramids: list[Node]) -> None:

@@ -116,8 +116,7 @@ def reused_offsets_are_not_read(site: Site) -> None:
     node.stop()
     shutil.rmtree(node.data)
     shutil.move(site.folder / "older", node.data)
-    node.command.append("--restored")
-    cluster.start(node.name)
+    cluster.start_restored(node.name)
     # The last records get no file if they are few. The files must still cover the snapshot.
     write(log, 777, 10_000, 0)
     wait_for_files(log, 5_000 + KEYS)

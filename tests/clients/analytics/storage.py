@@ -111,10 +111,8 @@ def a_restore_refuses_later_files(site: Site) -> None:
     files = (node.data / "pyramid/columns").rename(site.folder / "columns")
     shutil.rmtree(node.data)
     backup.rename(node.data)
-    node.command.append("--restored")
     cluster.settings["column_files"] = "false"
-    cluster.start(node.name)
-    node.command.pop()
+    cluster.start_restored(node.name)
     events = Events(2, 1, 5_000)
     events.create(cluster, {})
     events.append(5_000)

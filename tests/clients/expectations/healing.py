@@ -15,7 +15,6 @@ from tiering import kafka
 from tiering.cluster import Cluster
 from tiering.known_log import KnownLog
 from tiering.log import Log
-from tiering.scenarios.archives import start_restored
 from transactions.clients import transactional_producer
 
 from .admin_requests import connect
@@ -169,7 +168,7 @@ def a_dead_giver_is_not_replaced(site: Site) -> None:
 def a_restored_giver_is_not_called_in_sync(site: Site) -> None:
     cluster = moving_copy(site)[0].cluster
     cluster.kill("pyramid-1")
-    start_restored(cluster, "pyramid-1")
+    cluster.start_restored("pyramid-1")
     row = eventually(
         lambda: re.findall("single/0.*", cluster.run("node", "recover", "pyramid-1")),
         bool,
@@ -185,7 +184,7 @@ def a_move_to_a_restored_node_keeps_a_transaction(site: Site) -> None:
     giver, receiver = (log.leader() for log in logs)
     assert giver != receiver
     cluster.pyramids[receiver].stop()
-    start_restored(cluster, receiver)
+    cluster.start_restored(receiver)
     producer = transactional_producer(cluster.bootstrap(), "payer")
     producer.begin_transaction()
     producer.produce("a", b"before")

@@ -10,11 +10,12 @@ from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from scenario.checks import equal, eventually
 from scenario.site import Site
-from schemas.losses import archive, copy, roll_back, start_restored
+from schemas.losses import archive, copy, roll_back
 from tiering.cluster import Cluster
 from tiering.log import BACKED_UP, TIERED, Log
 from tiering.servers.folder import Folder
-from tiering.servers.web import send
+from tiering.servers.proxy import Call, Forward, Proxy
+from tiering.servers.web import Response, send
 
 from .commands import warnings
 from .group import Group, produce, values
@@ -175,8 +176,7 @@ def new_records_at_lost_offsets_are_offered(site: Site) -> None:
     cluster.kill(host.name)
     shutil.rmtree(host.data)
     copy(f"{host.data}.archive", host.data)
-    host.command.append("--restored")
-    cluster.start(host.name)
+    cluster.start_restored(host.name)
     produce(cluster, "jobs", "xyz")
     equal(values(groups[0].take(wait_ms=20_000)), ["x", "y", "z"])
     groups[0].wait_for(delayed=0)
@@ -250,6 +250,18 @@ def a_restore_follows_a_rollback(site: Site) -> None:
     equal(values(Group(new).take(wait_ms=20_000)), ["c"])
 
 
+def restore_without_later_catalogs(
+    site: Site, store: Folder, old: Cluster, earlier: list[str]
+) -> Cluster:
+    old.run("backup", "now")
+    old.destroy()
+    for name in set(old.objects(f"{old.prefix}catalogs/")) - set(earlier):
+        (store.root / name).unlink()
+    new = Cluster(site, store, len(old.pyramids))
+    new.run("restore", "--from", old.id, "--newest")
+    return new
+
+
 def a_restore_corrects_a_queue_that_is_newer_than_the_catalog(site: Site) -> None:
     old = Cluster(site, store := Folder(site.folder))
     Log(old, "jobs").create({}, partitions=1)
@@ -261,16 +273,78 @@ def a_restore_corrects_a_queue_that_is_newer_than_the_catalog(site: Site) -> Non
     for pyramid in pyramids:
         pyramid.stop()
     earlier = old.objects(f"{old.prefix}catalogs/")
-    start_restored(old, pyramids)
+    old.start_restored()
     equal(values(group.work(1)), ["b"])
+    new = restore_without_later_catalogs(site, store, old, earlier)
+    equal(values(Group(new).take(wait_ms=20_000)), ["c"])
+
+
+def a_restore_forgets_the_queues_of_partitions_that_it_lacks(site: Site) -> None:
+    old = Cluster(site, store := Folder(site.folder), pyramids=3)
+    log = Log(old, "jobs").create({}, partitions=1)
+    produce(old, "jobs", "a")
+    group = Group(old).create()
+    group.work(1)
     old.run("backup", "now")
+    earlier = old.objects(f"{old.prefix}catalogs/")
+    old.run("log", "alter", "jobs", "--partitions=2")
+    log.wait_in_sync()
+    produce(old, "jobs", "bc", partition=1)
+    group.work(1)
+    group.end("release", group.take(), delay_ms=3_600_000)
+    new = restore_without_later_catalogs(site, store, old, earlier)
+
+    equal(len(Log(new, "jobs").partitions()), 1)
+    new.run("log", "alter", "jobs", "--partitions=2")
+    Log(new, "jobs").wait_in_sync()
+    produce(new, "jobs", "xyz", partition=1)
+    group = Group(new)
+    equal(values(group.take(wait_ms=20_000)), ["x", "y", "z"])
+    group.wait_for(waiting=0, delayed=0)
+
+
+def the_lost_records_in_a_diverged_backup_are_offered(site: Site) -> None:
+    old = Cluster(site, store := Folder(site.folder), pyramids=3)
+    log = Log(old, "jobs").create(BACKED_UP, partitions=1, replication_factor=1)
+    group, host = Group(old).create(), old.pyramids[log.leader()]
+    produce(old, "jobs", "a")
+    group.work(1)
+    archive(old, [host])
+    produce(old, "jobs", "bc")
+    old.run("backup", "now")
+    roll_back(old, [host])
+    produce(old, "jobs", "xy")
+    equal(values(group.work(2)), ["x", "y"])
+    old.wait_for_error("tier-diverged")
+    Log(old, "__share_group_state").wait_uploaded()
     old.destroy()
-    for name in set(old.objects(f"{old.prefix}catalogs/")) - set(earlier):
-        (store.root / name).unlink()
 
     new = Cluster(site, store)
     new.run("restore", "--from", old.id, "--newest")
-    equal(values(Group(new).take(wait_ms=20_000)), ["c"])
+    group = Group(new)
+    equal((values(Log(new, "jobs").read()), group.counts("waiting")), (["a", "b", "c"], [2]))
+    equal(values(group.work(2)), ["b", "c"])
+    new.restart()
+    equal(group.take(), [])
+
+
+def a_slow_read_is_no_empty_queue(site: Site) -> None:
+    cluster = Cluster(site, store := Proxy(site.folder))
+    log = Log(cluster, "jobs").create(TIERED, partitions=1)
+    for start in range(0, 500, 50):
+        produce(cluster, "jobs", (f"{number:1000}" for number in range(start, start + 50)))
+    log.wait_cold()
+    cluster.restart()
+
+    def slow(call: Call, forward: Forward) -> Response:
+        # This is longer than one attempt of a take waits for its read.
+        time.sleep(2.5 if call.matches("GET", f"{log.prefix}objects/") else 0)
+        return forward()
+
+    group = Group(cluster)
+    cluster.request("PUT", group.path, {"settings": {"share.auto.offset.reset": "earliest"}})
+    store.fault = slow
+    equal([job["offset"] for job in group.take(1)], [0])
 
 
 def a_node_that_has_missed_a_restore_takes_no_queue(site: Site) -> None:

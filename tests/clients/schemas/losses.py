@@ -7,7 +7,7 @@ from mirroring.mirror import Mirror
 from nodes import Node
 from scenario.checks import equal, eventually
 from scenario.site import Site
-from tiering.cluster import Cluster
+from tiering.cluster import Cluster, restored
 from tiering.log import Log
 from tiering.servers.folder import Folder
 from tiering.servers.s3 import S3
@@ -34,7 +34,7 @@ def archive(cluster: Cluster, nodes: list[Node]) -> None:
 def start(cluster: Cluster, nodes: list[Node]) -> None:
     if cluster.obelisk in nodes:
         cluster.obelisk.start()
-    cluster.start(*cluster.pyramids)
+    cluster.start(*(node.name for node in nodes if node is not cluster.obelisk))
 
 
 def roll_back(cluster: Cluster, nodes: list[Node]) -> None:
@@ -42,15 +42,8 @@ def roll_back(cluster: Cluster, nodes: list[Node]) -> None:
         node.kill()
         shutil.rmtree(node.data)
         copy(f"{node.data}.archive", node.data)
-    start_restored(cluster, nodes)
-
-
-def start_restored(cluster: Cluster, nodes: list[Node]) -> None:
-    for node in nodes:
-        node.command.append("--restored")
-    start(cluster, nodes)
-    for node in nodes:
-        node.command.pop()
+    with restored(*nodes):
+        start(cluster, nodes)
 
 
 def register_after_confirmation(cluster: Cluster, schema: str) -> int:

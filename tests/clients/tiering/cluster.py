@@ -6,6 +6,8 @@ import shutil
 import signal
 import subprocess
 import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any
@@ -28,6 +30,16 @@ def error_of(documents: list[Any]) -> dict[str, str]:
     """The error that ends a response, or an empty dictionary."""
     last = documents[-1] if documents else None
     return dict(last.get("error") or {}) if isinstance(last, dict) else {}
+
+
+@contextmanager
+def restored(*nodes: Node) -> Iterator[None]:
+    """These nodes get `--restored` if they start within the block."""
+    for node in nodes:
+        node.command.append("--restored")
+    yield
+    for node in nodes:
+        node.command.remove("--restored")
 
 
 class Cluster:
@@ -74,6 +86,12 @@ class Cluster:
                 lambda up: up >= self.pyramids.keys() - self.away,
                 f"the links of {node.name}",
             )
+
+    def start_restored(self, *names: str) -> None:
+        """Starts all Pyramids by default."""
+        names = names or tuple(self.pyramids)
+        with restored(*(self.pyramids[name] for name in names)):
+            self.start(*names)
 
     def restart(self, **settings: str) -> None:
         """Also empties the caches."""

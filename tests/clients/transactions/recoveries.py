@@ -34,9 +34,7 @@ class OlderCopy:
         self.kill_node()
         shutil.rmtree(self.node.data)
         shutil.move(self.folder, self.node.data)
-        self.node.command.append("--restored")
-        self.log.cluster.start(self.node.name)
-        self.node.command.pop()
+        self.log.cluster.start_restored(self.node.name)
 
 
 def single_replica(site: Site, pyramids: int) -> KnownLog:

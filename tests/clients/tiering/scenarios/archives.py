@@ -8,19 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 from scenario.checks import equal, eventually, note
 from scenario.site import Site
 
-from ..cluster import SETTINGS, Cluster
+from ..cluster import SETTINGS, Cluster, restored
 from ..known_log import KnownLog
 from .positions import Shop
-
-
-def start_restored(cluster: Cluster, *names: str) -> None:
-    """Starts all Pyramids by default."""
-    names = names or tuple(cluster.pyramids)
-    for name in names:
-        cluster.pyramids[name].command.append("--restored")
-    cluster.start(*names)
-    for name in names:
-        cluster.pyramids[name].command.pop()
 
 
 def the_longest_archive_outlasts_a_restart(site: Site) -> None:
@@ -41,10 +31,10 @@ def the_longest_archive_outlasts_a_restart(site: Site) -> None:
         cluster.kill(name)
     shutil.rmtree(older.data)
     shutil.move(archive, older.data)
-    start_restored(cluster, longest.name, older.name, witness)
+    cluster.start_restored(longest.name, older.name, witness)
     longest.stop()
-    cluster.pyramids[late].command.append("--restored")
-    cluster.start(longest.name, late)
+    with restored(cluster.pyramids[late]):
+        cluster.start(longest.name, late)
     log.wait_in_sync()
     log.check_from(0)
 
@@ -74,7 +64,7 @@ def moves_continue(site: Site) -> None:
         list(pool.map(move, ["growing", "shrinking", "single"]))
     for name in cluster.pyramids:
         cluster.kill(name)
-    start_restored(cluster)
+    cluster.start_restored()
     cluster.run("cluster", "set", "copy_rate=100MB")
     note(cluster.run_once("status").stdout)
     for name, log in logs.items():
@@ -104,12 +94,12 @@ def affected_actors_are_listed(site: Site) -> None:
     node.stop()
     shutil.rmtree(node.data)
     shutil.move(archive, node.data)
-    start_restored(cluster)
+    cluster.start_restored()
     shop.pay("d")
     shop.expect("a1 b2 d3")
     assert re.search(r"does so again.*book/payments/0 offset=2", node.log.read_text())
     node.stop()
-    start_restored(cluster)
+    cluster.start_restored()
     shop.pay("e")
     shop.expect("a1 b2 d3 e4")
     times = f"'{lost}' BETWEEN lost_from AND lost_until AND lost_from > now() - INTERVAL '1 hour'"
@@ -137,7 +127,7 @@ def a_new_copy_waits_for_the_obelisks(site: Site) -> None:
         cluster.kill(name)
     cluster.obelisk.start()
     cluster.settings.update(SETTINGS)
-    start_restored(cluster)
+    cluster.start_restored()
     log.wait_in_sync()
     log.write(1)
     log.check_from(0)
@@ -154,7 +144,7 @@ def a_replacement_needs_a_recovery(site: Site) -> None:
     for name in cluster.pyramids:
         cluster.kill(name)
     cluster.settings.update(SETTINGS)
-    start_restored(cluster)
+    cluster.start_restored()
     eventually(
         lambda: cluster.run_once("status").stdout,
         lambda it: "choose the longest copy" in it,

@@ -86,9 +86,7 @@ def diverged(site: Site) -> None:
     node.stop()
     shutil.rmtree(node.data)
     shutil.move(site.folder / "older", node.data)
-    node.command.append("--restored")
-    cluster.start(node.name)
-    node.command.pop()
+    cluster.start_restored(node.name)
 
     objects = cluster.objects(log.prefix)
     cluster.wait_for_error("tier-diverged")

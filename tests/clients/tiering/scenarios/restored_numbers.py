@@ -7,7 +7,7 @@ from pathlib import Path
 from scenario.checks import equal
 from scenario.site import Site
 
-from ..cluster import Cluster
+from ..cluster import Cluster, restored
 from ..log import Log
 from ..servers.folder import Folder
 
@@ -47,9 +47,9 @@ def archives_repeat_no_value(site: Site) -> None:
     cluster.destroy()
     for node in nodes:
         shutil.move(node.data.with_suffix(".archive"), node.data)
-        node.command.append("--restored")
-    cluster.obelisk.start()
-    cluster.start(*cluster.pyramids)
+    with restored(*nodes):
+        cluster.obelisk.start()
+        cluster.start(*cluster.pyramids)
     check_later(take_numbers(cluster), earlier)
 
 
