@@ -49,7 +49,9 @@ pub async fn admit(
     if is_scraper {
         return Ok(next.run(request).await);
     }
-    let slot = context.slots.acquire().await?;
+    let path = request.uri().path();
+    let is_take = path.starts_with("/v1/groups/") && path.ends_with("/take");
+    let slot = if is_take { &context.take_slots } else { &context.slots }.acquire().await?;
     Ok(hold_slot(slot, next.run(request).await))
 }
 

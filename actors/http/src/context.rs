@@ -32,6 +32,8 @@ pub struct HttpContext {
     /// Who has sent the request. It may do nothing unless the context was extracted from a request.
     pub caller: Caller,
     pub slots: RequestSlots,
+    /// Idle workers wait in their takes, and must not delay the acknowledgements of the others.
+    pub take_slots: RequestSlots,
     /// Turns true when the server is stopped.
     stopping: watch::Receiver<bool>,
 }
@@ -44,6 +46,7 @@ impl HttpContext {
     ) -> HttpContext {
         HttpContext {
             slots: RequestSlots::new(&arguments.limits),
+            take_slots: RequestSlots::new(&arguments.limits),
             arguments: Arc::new(arguments),
             own_path: own_path.into(),
             requests: Arc::default(),

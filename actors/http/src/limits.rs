@@ -13,12 +13,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 /// The limits of the HTTP server. Its memory is at most about
-/// `connections_max × head_bytes_max + requests_max × 2 × line_bytes_max`.
+/// `connections_max × head_bytes_max + requests_max × 4 × line_bytes_max`.
 #[derive(Debug, Clone)]
 pub struct HttpLimits {
     /// The most open connections. Further ones wait in the kernel's queue.
     pub connections_max: usize,
-    /// The most requests that are served at the same time, besides health checks and metrics.
+    /// The most requests that are served at the same time, besides health checks and metrics. Takes of share
+    /// groups have as many again.
     pub requests_max: usize,
     /// How long a request may wait because of `requests_max`.
     pub request_wait_max: Duration,

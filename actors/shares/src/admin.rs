@@ -7,7 +7,6 @@ use crate::settings::{DEAD_LOG_KEY, FirstRecord, GivenSettings, ShareSettings, i
 use crate::shard::requests::{GroupReport, GroupRequest, ShardReply};
 use crate::shard::state::no_group;
 use crate::shares::{SHARE_STATE_LOG, Shares, unexpected_reply};
-use futures::future::join_all;
 use pyralog_access::Caller;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{
@@ -281,13 +280,10 @@ impl Shares {
                     .log(&queue.log)
                     .filter(|it| queue.partition < it.partitions)?;
                 let id = PartitionId::new(log.number.0, queue.partition);
-                Some(self.change_queue(
-                    id,
-                    LeaderRequest::Retry(QueueKey { group: report.name.clone(), id }),
-                ))
+                Some((id, LeaderRequest::Retry(QueueKey { group: report.name.clone(), id })))
             });
         let (mut count, mut errors) = (0, Vec::new());
-        for reply in join_all(retries).await {
+        for reply in self.change_queues(retries.collect()).await {
             match reply {
                 Ok(LeaderReply::Retried(retried)) => count += retried,
                 other => errors.push(other.err().unwrap_or_else(unexpected_reply)),

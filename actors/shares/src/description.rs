@@ -207,19 +207,22 @@ impl Shares {
         });
         let checks = Vec::from_iter(older.map(|(key, stored)| async move {
             let lowered = timeout_at(deadline, self.lower_to_unchanged_end(key, stored)).await;
-            if !matches!(lowered, Ok(Ok(()))) {
-                return Some(key.clone());
-            }
-            // The queue stores the loss. The state of another log must stay, because that log may be restored further.
-            if stored.log_number == key.id.log {
-                let start = self.ask_leader(key.id, LeaderRequest::Start(key.clone()));
-                let _ = timeout_at(deadline, start).await;
-            }
-            None
+            (key.clone(), matches!(lowered, Ok(Ok(()))), stored.log_number)
         }));
         let results: Vec<_> =
             stream::iter(checks).buffer_unordered(EPOCH_LOOKUPS_MAX).collect().await;
-        results.into_iter().flatten().collect()
+        let (mut unchecked, mut starts) = (BTreeSet::new(), Vec::new());
+        for (key, is_checked, log) in results {
+            if !is_checked {
+                unchecked.insert(key);
+            } else if log == key.id.log {
+                // The queue stores the loss. The state of another log must stay, because that log may be restored further.
+                starts.push(self.ask_leader(key.id, LeaderRequest::Start(key)));
+            }
+        }
+        let started = stream::iter(starts).buffer_unordered(EPOCH_LOOKUPS_MAX).count();
+        let _ = timeout(LOOKUP_TIMEOUT, started).await;
+        unchecked
     }
 
     async fn lower_to_unchanged_end(

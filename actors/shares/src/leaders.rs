@@ -10,12 +10,17 @@ use pyralog_cluster::{CallServiceId, NodeRequest};
 use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId, Remedy};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// How long a queue may take to describe itself, and to follow a change of its group.
 const OBSERVE_TIMEOUT: Duration = Duration::from_millis(500);
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(40);
+/// The calls to other nodes that one request makes at a time. Each needs a connection.
+const CALLS_MAX: usize = 32;
+/// How long a further call waits for its turn.
+const TURN_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum LeaderRequest {
@@ -98,15 +103,27 @@ impl Shares {
         }
     }
 
-    /// Like `ask_leader_once`, but waits while the partition begins a new epoch.
-    pub(crate) async fn change_queue(
+    /// Like `ask_leader_once` for each partition, but waits while one begins a new epoch. The replies have the same order.
+    pub(crate) async fn change_queues(
         &self,
-        id: PartitionId,
-        request: LeaderRequest,
-    ) -> Result<LeaderReply, ApiError> {
-        let ids = [id];
-        let attempt = || self.ask_leader_once(&ids, request.clone());
-        self.all_nodes.records().repeat_during_failover(&ids, attempt).await
+        requests: Vec<(PartitionId, LeaderRequest)>,
+    ) -> Vec<Result<LeaderReply, ApiError>> {
+        let (turns, deadline) = (&Semaphore::new(CALLS_MAX), Instant::now() + TURN_TIMEOUT);
+        let change = |(id, request): (PartitionId, LeaderRequest)| async move {
+            let (ids, request) = (&[id], &request);
+            let attempt = || async move {
+                let is_remote = self.leader_of(id)? != self.shen.view().node();
+                let turn = timeout_at(deadline, turns.acquire_many(is_remote.into())).await;
+                let _turn = turn.map_err(|_| {
+                    let message =
+                        "the leaders of other partitions answer slowly; send this part again";
+                    ApiError::new(ErrorCode::Unavailable, message)
+                })?;
+                self.ask_leader_once(ids, request.clone()).await
+            };
+            self.all_nodes.records().repeat_during_failover(ids, attempt).await
+        };
+        join_all(requests.into_iter().map(change)).await
     }
 
     /// The replies of the Pyramids that answer in time.

@@ -12,7 +12,7 @@ use crate::queue::{Acknowledgement, LockOutcome, LockOwner};
 use crate::session::ShareSession;
 use crate::shares::unexpected_reply;
 use crate::worker::{TakeLimits, TakeResults, TakenRecords};
-use futures::future::{FutureExt, join_all, select_all};
+use futures::future::{FutureExt, select_all};
 use pyralog_model::{ApiError, ErrorCode, NodeNumber, Operation, PartitionId, ResourceType};
 use pyralog_shen::LogMetadata;
 use std::collections::BTreeMap;
@@ -27,6 +27,8 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// A waiting take looks at its rights and at the leaders after this time.
 const WAIT_STEP: Duration = Duration::from_secs(1);
+/// How long the reply may take after a wait. A call that is given up closes its connection.
+const WAIT_REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The records of one take.
 #[derive(Debug, Default)]
@@ -156,21 +158,22 @@ impl ShareSession {
         for id in partitions.keys() {
             let log = self.shares.shen.view().log_by_number(id.log)?;
             self.caller.check(Operation::Read, ResourceType::Log, log.name.as_str())?;
+            if id.partition.0 >= log.partitions {
+                let message =
+                    format!("a receipt names a partition that the log '{}' lacks", log.name);
+                return Err(ApiError::new(ErrorCode::PartitionNotFound, message));
+            }
         }
-        let send = partitions.iter().map(|(id, locks)| {
+        let requests = partitions.iter().map(|(id, locks)| {
             let all = locks.iter().map(|(offset, (_, owner))| {
                 (*owner, Acknowledgement { offsets: *offset..=*offset, outcome })
             });
-            self.shares.change_queue(
-                *id,
-                LeaderRequest::Acknowledge(
-                    QueueKey { group: group.to_owned(), id: *id },
-                    all.collect(),
-                ),
-            )
+            let key = QueueKey { group: group.to_owned(), id: *id };
+            (*id, LeaderRequest::Acknowledge(key, all.collect()))
         });
+        let results = self.shares.change_queues(requests.collect()).await;
         let (mut positions, mut errors) = (Vec::new(), Vec::new());
-        for (locks, result) in partitions.values().zip(join_all(send).await) {
+        for (locks, result) in partitions.values().zip(results) {
             if let Err(error) = result {
                 positions.extend(locks.values().map(|(position, _)| position));
                 errors.push(error);
@@ -246,7 +249,7 @@ impl ShareSession {
             })
         });
         // A leader with too many waiting workers admits this one late.
-        let _ = timeout(time, select_all(waits)).await;
+        let _ = timeout(time + WAIT_REPLY_TIMEOUT, select_all(waits)).await;
     }
 }
 

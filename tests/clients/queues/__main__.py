@@ -12,6 +12,8 @@ SCENARIOS: Scenarios = {
     "limits": commands.bad_requests_change_nothing,
     "dead-memory": commands.dead_records_pause_no_queue,
     "small-client": commands.responses_fit_the_limit_of_a_client,
+    "idle-workers": commands.idle_workers_delay_no_acknowledgement,
+    "many-partitions": commands.one_request_ends_the_locks_of_many_partitions,
     "kinds-of-logs": logs.only_records_that_exist_are_offered,
     "restored": logs.a_queue_goes_on_in_a_tiered_log_and_after_restores,
     "no-uploads": logs.a_log_without_uploads_is_restored_above_its_epochs,

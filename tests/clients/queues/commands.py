@@ -1,6 +1,9 @@
 """The commands, the routes and the tables of share groups, on one node."""
 
 import time
+from contextlib import ExitStack
+from http.client import HTTPConnection
+from select import select
 from typing import Any
 
 from confluent_kafka import Producer, ShareConsumer
@@ -9,7 +12,7 @@ from scenario.site import Site
 from tiering.cluster import Cluster, error_of
 from tiering.log import Log
 
-from .group import Group, produce, values
+from .group import Group, Job, produce, values
 
 
 def warnings(cluster: Cluster) -> str:
@@ -173,3 +176,36 @@ def responses_fit_the_limit_of_a_client(site: Site) -> None:
     eventually(poll, lambda it: it >= 602, "all jobs")
     consumer.close()
     equal(offsets, list(range(1, 603)))
+
+
+def idle_workers_delay_no_acknowledgement(site: Site) -> None:
+    cluster = Cluster(site, None)
+    Log(cluster, "jobs").create({}, partitions=1)
+    group = Group(cluster).create()
+    produce(cluster, "jobs", "a")
+    jobs = group.take()
+    workers = [HTTPConnection(cluster.running()[0].http) for _ in range(257)]
+    with ExitStack() as connections:
+        for worker in workers:
+            connections.callback(worker.close)
+            worker.request("POST", f"{group.path}/take", '{"log": "jobs", "wait_ms": 30000}')
+        [refused], _, _ = select([worker.sock for worker in workers], [], [], 25)
+        equal(refused.recv(12), b"HTTP/1.1 429")
+        equal(group.end("accept", jobs), {"acknowledged": 1})
+    log, _, *rest = jobs[0]["receipt"].split(".")
+    refusal = group.end("accept", [{"receipt": ".".join([log, "1", *rest])}])
+    equal(refusal["error"]["code"], "partition-not-found")
+
+
+def one_request_ends_the_locks_of_many_partitions(site: Site) -> None:
+    cluster, partitions = Cluster(site, None, pyramids=3, column_files="false"), 2_000
+    Log(cluster, "jobs").create({}, partitions=partitions, replication_factor=1)
+    producer = Producer({"bootstrap.servers": cluster.bootstrap()})
+    for partition in range(partitions):
+        producer.produce("jobs", "a", partition=partition)
+    equal(producer.flush(90), 0)
+    group = Group(cluster).create("--lock=1h")
+    jobs: list[Job] = []
+    while (before := len(jobs)) < partitions:
+        jobs += eventually(lambda: group.take(partitions - before, 1_000), bool, "a job")
+    equal(group.end("accept", jobs), {"acknowledged": partitions})

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any
 
 from expectations.admin_requests import connect
-from nodes import Node
+from nodes import Node, wait_until
 from scenario.checks import equal, eventually, note
 from scenario.site import Site
 from tiering.cluster import Cluster
@@ -57,9 +57,13 @@ def no_request_fails_while_the_leader_stays(site: Site) -> None:
                 jobs += taken
         return jobs
 
-    def watch_metadata() -> None:
+    def connect_if_up(node: Node) -> Any:
+        with suppress(ConnectionError):
+            return connect(cluster, node)
+
+    def watch_metadata(node: Node) -> None:
         """A share consumer drops its acknowledgements when it hears that there is no leader."""
-        connection = connect(cluster, follower)
+        connection = wait_until(lambda: connect_if_up(node), "the listener")
         while not stopped.wait(0.01):
             [topic] = connection.call("Metadata", 1, {"Name": "jobs"})["Topics"]
             assert topic["Partitions"][0]["LeaderId"] != -1
@@ -69,7 +73,7 @@ def no_request_fails_while_the_leader_stays(site: Site) -> None:
 
     with ThreadPoolExecutor(4 * WORKERS_PER_NODE) as pool:
         counts = pool.map(work, [cluster.pyramids[leader], follower] * WORKERS_PER_NODE)
-        watched = pool.submit(watch_metadata)
+        watchers = [pool.submit(watch_metadata, follower)]
         try:
             # Each change of this setting begins an epoch, as does each replica that leaves or returns.
             for step in range(EPOCHS):
@@ -80,11 +84,13 @@ def no_request_fails_while_the_leader_stays(site: Site) -> None:
             eventually(lambda: group.counts("locked")[0], lambda it: it > 20, "the takes")
             restarted.stop()
             held = [job for taker in takers for job in taker.result()]
+            watchers.append(pool.submit(watch_metadata, restarted))
             cluster.start(restarted.name)
             log.wait_in_sync()
         finally:
             stopped.set()
-        watched.result()
+        for watcher in watchers:
+            watcher.result()
         done = sum(counts)
     note(f"{done} jobs")
     assert done > EPOCHS

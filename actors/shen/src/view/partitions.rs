@@ -20,7 +20,7 @@ pub(crate) const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// A node that was paused has its links and circles again within this time.
 const RECOVERY_AFTER_PAUSE: Duration = Duration::from_secs(2);
 /// A partition that has no leader for longer is not waited for.
-const NEW_EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
+const NEW_EPOCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The epoch after which each partition was last seen without a leader, and when that was first seen.
 #[derive(Debug, Default)]
@@ -128,12 +128,16 @@ impl ClusterView {
         }
     }
 
-    /// Waits briefly while partitions of these logs begin a new epoch, which their last leader may continue.
+    /// Waits briefly while partitions of these logs begin a new epoch, which their last leader may continue. It also
+    /// waits while this node has just started, and does not know their leaders yet.
     pub async fn wait_for_new_epochs(&self, logs: &[Arc<LogMetadata>]) {
         let is_beginning = |id: PartitionId, down: &BTreeSet<NodeNumber>| {
             let Some(copies) = self.partition_copies(id) else { return false };
-            copies.leader.is_none()
-                && copies.in_sync.first().is_some_and(|last| !down.contains(last))
+            let has_failed = |node: &NodeNumber| {
+                down.contains(node) && self.pharaoh.time_since_up(*node).is_some()
+            };
+            copies.leader.is_none_or(|leader| down.contains(&leader))
+                && !copies.in_sync.first().is_some_and(has_failed)
                 && self.leaderless.is_recent(id, copies.epoch)
         };
         let count_beginning = || {
