@@ -107,7 +107,9 @@ impl ShareSession {
                 return Ok(batch);
             } else if let Some(error) = errors.iter().find(|it| !is_failover(it)) {
                 return Err(error.clone());
-            } else if failing_since.is_some_and(|it| it.elapsed() < FAILOVER_TIMEOUT) {
+            } else if !remaining.is_zero()
+                || failing_since.is_some_and(|it| it.elapsed() < FAILOVER_TIMEOUT)
+            {
                 sleep(RETRY_PAUSE).right_future()
             } else {
                 // An empty answer would say that the queue has no work.

@@ -115,7 +115,7 @@ impl ShareWorker {
         let mut results = self.ask_queues(caller, ids, limits).await;
         for (_, taken) in results.iter_mut().filter(|(_, taken)| is_empty(taken)) {
             let message =
-                "records wait, but their read from the disk or the bucket is slow; try again";
+                "the queue is still reading records from the disk or the bucket; try again";
             *taken = Err(ApiError::new(ErrorCode::Unavailable, message));
         }
         results
