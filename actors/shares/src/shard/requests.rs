@@ -24,6 +24,7 @@ impl NodeRequest for ShardCall {
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "nearly all requests are for a group")]
 pub(crate) enum ShardRequest {
     /// The reply is `Groups`, also with those that only have settings.
     List {
