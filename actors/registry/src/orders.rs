@@ -14,6 +14,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// A failover of the leader fits into this time.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(15);
+/// No attempt begins this shortly before the deadline. It would go on after the response, and an adoption closes the log.
+const LAST_ATTEMPT_TIME: Duration = Duration::from_secs(2);
 const LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) const INTERRUPTED: &str =
@@ -62,7 +64,7 @@ impl Registry {
                 }
             }
             sleep(RETRY_PAUSE).await;
-            if Instant::now() >= deadline {
+            if Instant::now() + LAST_ATTEMPT_TIME >= deadline {
                 break;
             }
         }
