@@ -126,9 +126,9 @@ pub async fn short_outage(cluster: &Rc<Cluster>) {
     outage.end(cluster).await;
 }
 
-/// The node keeps running, because these runs have no reserve for a start.
+/// The node has started and keeps running, because these runs have no reserve for a start.
 pub async fn fill_disk(cluster: &Cluster) {
-    let Some(node) = free_pyramid(cluster) else { return };
+    let Some(node) = free_pyramid(cluster).filter(|it| it.is_ready()) else { return };
     let Some(folder) = node.any_further_disk() else { return };
     count("faults: full disks");
     note(format_args!("{} of {node} is full", folder.display()));
