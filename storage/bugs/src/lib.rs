@@ -83,6 +83,12 @@ pub enum ClusterBug {
     /// A new replica of a tiered log does not index the keys in the bucket.
     /// Test: `scenarios::tiering::move_without_local_records`
     ColdKeysAreSkipped,
+    /// The key index of a returning replica takes an invented abort marker for the outcome of a transaction.
+    /// Test: `replicas::cold_keys::an_index_has_the_keys_of_a_transaction_whose_marker_the_replica_has_missed`
+    InventedAbortsAreBelieved,
+    /// The key index of a tiered log asks the bucket for the keys of each aborted batch.
+    /// Test: `replicas::cold_keys::an_abort_after_the_decided_start_needs_no_request_to_the_bucket`
+    LocalAbortsAreCold,
     /// The backup of a compacted log continues although a tombstone was removed before its upload.
     /// Test: `uploader::plan::tests::a_backup_that_cannot_be_continued_begins_again_unless_it_is_tiered`
     BackupMissesTombstone,

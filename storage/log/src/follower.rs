@@ -6,8 +6,9 @@
 //! 1. Open the partition, and call [`PartitionLog::set_replicated`].
 //! 2. Compare the log with that of the copy before it, as
 //!    [`PartitionLog::epoch_end_for_replica`] describes, and truncate it if they differ.
-//! 3. Read from the end of the log on (`read_for_replica` of the copy before it), and queue the
-//!    appends of [`FollowerPosition::appends`].
+//! 3. Read from the end of the log on (`read_for_replica` of the copy before it), pass the start of
+//!    the read to [`PartitionLog::raise_decided_start`], and queue the appends of
+//!    [`FollowerPosition::appends`].
 //! 4. Move the start of the log to `ReplicaRead::log_start` as soon as the log reaches it, before
 //!    any other copy reads from this one.
 //!

@@ -96,6 +96,8 @@ pub(crate) struct LogView {
     /// With several copies: the offset before which all records are committed. `None` with one
     /// copy, whose records are all committed.
     pub(crate) committed: Option<Offset>,
+    /// With several copies: the latest start that a leader has decided, once this replica has learned it.
+    pub(crate) decided_start: Option<Offset>,
     /// The epoch of the record before `end`, also if that record was removed.
     pub(crate) last_epoch: LeaderEpoch,
     /// Deleted logs have used epochs up to this one.

@@ -222,7 +222,7 @@ impl Replica {
                     MemberEvent::Received {
                         message: MemberMessage::MatchResponse { log_start, .. },
                         ..
-                    } => self.log_start.replicated.learn(*log_start),
+                    } => self.learn_start(*log_start),
                     _ => {}
                 }
                 self.step(event, server).await?;

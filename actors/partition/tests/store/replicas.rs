@@ -1,6 +1,9 @@
 //! What the store keeps and reports for a replica: the commit offset, removed tombstones, gaps,
 //! damage, the age of writes, and a key index that stays below the commit offset.
 
+#[path = "replicas/cold_keys.rs"]
+mod cold_keys;
+
 use super::*;
 use pyralog_env::MonotonicTime;
 use pyralog_log::FollowerPosition;
@@ -120,6 +123,7 @@ impl Replica {
         let mut position = FollowerPosition::at_end_of(&self.writer.log, self.writer.generation);
         while position.end() < source.writer.end {
             let read = source.writer.log.read_for_replica(position.end(), 10_000).unwrap();
+            self.writer.log.raise_decided_start(read.log_start);
             for append in position.appends(read.batches).unwrap() {
                 let response = self.running.store.submit(CommitterRequest::Append(append)).await;
                 assert!(matches!(response, Ok(CommitterResponse::Appended(_))), "{response:?}");

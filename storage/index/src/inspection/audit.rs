@@ -9,7 +9,7 @@ use super::walk::PphmWalk;
 use crate::error::io_error;
 use crate::key_index::manifest::{FILE_BYTES, FILES_MAX, HEADER_BYTES, NAME, VERSION};
 use crate::key_index::open::{FILE_EXTENSION, is_index_file};
-use crate::key_index::trust::MARKER_NAME;
+use crate::key_index::trust::is_marker;
 use crate::pphm;
 use crate::{IndexError, IndexedPartition, KeyManifestEntry};
 use pyralog_env::{Disk, DiskEntry};
@@ -251,7 +251,7 @@ impl IndexAuditor<'_> {
 
     /// Reports a file that is not in the manifest.
     fn check_unlisted_file(&mut self, entry: &DiskEntry) {
-        if entry.name == MARKER_NAME {
+        if is_marker(&entry.name) {
             return;
         }
         let path = self.request.dir.join(&entry.name);

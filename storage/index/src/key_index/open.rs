@@ -4,7 +4,7 @@
 use super::manifest::{self, KeyManifest, KeyManifestEntry};
 use super::memtable::KeyMemtable;
 use super::state::{GapReason, IndexFile, KeyIndexState, ObsoleteFile, SectionData};
-use super::trust::MARKER_NAME;
+use super::trust::is_marker;
 use super::{IndexContext, KeyIndex, KeyIndexOptions};
 use crate::error::{io_error, sync_error};
 use crate::{BlockCache, IndexError, IndexMutation, Pphm, build};
@@ -107,7 +107,7 @@ fn remove_unlisted_files(
     let entries = context.disk.list(&context.dir).map_err(io_error("cannot list", &context.dir))?;
     for entry in entries {
         let path = context.dir.join(&entry.name);
-        let is_used = listed_paths.contains(&path) || entry.name == MARKER_NAME;
+        let is_used = listed_paths.contains(&path) || is_marker(&entry.name);
         if !entry.is_dir && is_index_file(&entry.name) && !is_used {
             context.disk.remove_file(&path).map_err(io_error("cannot remove", &path))?;
         }

@@ -11,12 +11,19 @@
 //! mark is the end. With several copies the owner of the partition moves the mark, which never goes
 //! back. Retention, compaction, deletion of records and the key index stay below it, and a
 //! truncation above it.
+//!
+//! A follower that lacks records which its source has removed gets empty batches and *invented markers*
+//! in their place. An invented marker restores the state of its producer, and always says "abort". So reads
+//! can hide committed records that the follower had before. All of this lies before the *decided start*,
+//! to which the follower moves its own start before it serves clients. Until then, whoever derives lasting
+//! data from the log must consult [`PartitionLog::decided_start`].
 
 use super::{LogView, PartitionLog, read_up_to};
 use crate::mutation::{ActiveMutation, LogMutation};
 use crate::replica_batch::{EMPTY_BATCH_OFFSETS_MAX, ReplicaBatch};
 use crate::transactions::ProducerFrame;
 use crate::{LogError, LogReadResult};
+use pyralog_bugs::ClusterBug;
 use pyralog_model::{Durability, LeaderEpoch, Offset, TransactionMarker, TransactionOutcome};
 use std::ops::Range;
 
@@ -123,12 +130,11 @@ impl PartitionLog {
         if from > end {
             return Err(self.out_of_range(from, log_start, end));
         }
-        let mut read = ReplicaRead { log_start, end, ..ReplicaRead::default() };
         if from < view.first_offset() {
             drop(view);
-            self.read_removed(from, bytes_max, &mut read)?;
-            return Ok(read);
+            return self.read_removed(from, bytes_max);
         }
+        let mut read = ReplicaRead { log_start, end, ..ReplicaRead::default() };
         let found = read_up_to(view, end, from, bytes_max)?;
         read.extend(from, found, bytes_max, self.mutation)?;
         Ok(read)
@@ -136,15 +142,13 @@ impl PartitionLog {
 
     /// Covers the offsets from `from` to the first segment. The sessions as of that segment result
     /// from the empty batches, and from the last marker of each producer.
-    fn read_removed(
-        &self,
-        from: Offset,
-        bytes_max: usize,
-        read: &mut ReplicaRead,
-    ) -> Result<(), LogError> {
-        // The lock keeps the start of the log and the files of removed segments unchanged.
+    fn read_removed(&self, from: Offset, bytes_max: usize) -> Result<ReplicaRead, LogError> {
+        // The lock keeps the start of the log and the files of removed segments unchanged. So every
+        // invented marker lies before the start that the follower gets with it.
         let _file_writer = self.lock_file_writer();
-        let (first, end, last_epoch) = self.view(|it| (it.first_offset(), it.end, it.last_epoch));
+        let (first, log_start, end, last_epoch) =
+            self.view(|view| (view.first_offset(), view.log_start, view.end, view.last_epoch));
+        let mut read = ReplicaRead { log_start, end, ..ReplicaRead::default() };
         // If no record follows, the last empty batch has the epoch of the last removed one. The follower's
         // log would otherwise count as older than this one, and could not lead.
         let epoch_until = |until| (until == end && last_epoch.0 > 0).then_some(last_epoch);
@@ -155,8 +159,8 @@ impl PartitionLog {
             (offsets, ProducerFrame::Idempotent(batch))
         });
         let markers = sessions.transactions.last_markers().map(|last| {
-            // The follower may have batches of an earlier transaction, with another outcome. They lie
-            // before the log start, so an abort is right for all of them.
+            // The follower may have batches of an earlier transaction, whose outcome is no longer known
+            // here. An abort hides them until the follower has moved its start.
             let marker = TransactionMarker { outcome: TransactionOutcome::Abort, ..last.marker };
             (last.offset..last.offset.plus(1), ProducerFrame::Marker(marker, last.offset))
         });
@@ -167,7 +171,7 @@ impl PartitionLog {
                 continue;
             }
             if !read.cover(next..offsets.start, None, bytes_max) || read.is_full(bytes_max) {
-                return Ok(());
+                return Ok(read);
             }
             next = offsets.end;
             read.push(match frame {
@@ -180,7 +184,7 @@ impl PartitionLog {
             });
         }
         read.cover(next..first, epoch_until(first), bytes_max);
-        Ok(())
+        Ok(read)
     }
 
     /// True if `read_with_staged` from `from` needs no I/O.
@@ -204,7 +208,26 @@ impl PartitionLog {
             let saved = view.marks.begin_replication();
             let before = view.committed.unwrap_or_else(|| view.certainly_committed().max(saved));
             view.committed = Some(before.max(committed));
+            view.decided_start = None;
         });
+    }
+
+    /// Tells a replicated log the latest start that a leader has decided. A follower calls this with the
+    /// start of its source, before it appends batches of that source or moves the commit offset.
+    pub fn raise_decided_start(&self, start: Offset) {
+        self.update_view(|view| view.decided_start = view.decided_start.max(Some(start)));
+    }
+
+    /// The offset from which reads return the true outcomes of transactions. It is not saved, and the
+    /// commit offset may have passed an invented marker before a restart. So it is `None` from
+    /// `set_replicated` until `raise_decided_start`.
+    pub fn decided_start(&self) -> Option<Offset> {
+        self.view(|view| {
+            match view.committed.is_some() && !ClusterBug::InventedAbortsAreBelieved.is_planted() {
+                true => view.decided_start.map(|decided| decided.max(view.log_start)),
+                false => Some(view.log_start),
+            }
+        })
     }
 
     /// Moves the mark up to which records are committed. It never goes back, and it may lie after

@@ -54,7 +54,16 @@ impl LogStart {
 }
 
 impl Replica {
+    /// A leader has decided this start. The log learns it at once, because it may have invented markers
+    /// before that offset, and storing the start takes time.
+    pub(super) fn learn_start(&mut self, start: Offset) {
+        self.log_start.replicated.learn(start);
+        self.arguments.log.raise_decided_start(start);
+    }
+
     pub(super) fn begin_start_service(&mut self) {
+        // A replica that leads after a restart has no source from which it could learn the start.
+        self.learn_start(self.log_start.stored);
         let this = self.arguments.store_id;
         let others = self.chain.iter().copied().filter(|store| *store != this);
         self.log_start.replicated.lead(others);
@@ -70,7 +79,7 @@ impl Replica {
         }
         let StartRequest { start, reply } = request;
         let start = start.min(self.arguments.log.bounds().1);
-        self.log_start.replicated.learn(start);
+        self.learn_start(start);
         self.log_start.waiting.retain(|(_, reply)| !reply.is_closed());
         self.log_start.waiting.extend(reply.map(|reply| (start, reply)));
         self.send_start();
@@ -82,7 +91,7 @@ impl Replica {
         match notice {
             // A member of the chain has all committed records. Otherwise the message is repeated.
             ReplicaNotice::MoveStart(start) if start <= self.arguments.log.end() => {
-                self.log_start.replicated.learn(start);
+                self.learn_start(start);
                 self.log_start.asked_by = Some(from);
                 if self.log_start.stored >= start {
                     self.report_start();

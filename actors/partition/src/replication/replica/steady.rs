@@ -110,7 +110,7 @@ impl Replica {
         chunk: Chunk<ReplicaRecords>,
     ) -> Result<(), ActorProcessingErr> {
         let ReplicaRecords { batches, mut memory, log_start, .. } = chunk.payload;
-        self.log_start.replicated.learn(log_start);
+        self.learn_start(log_start);
         if self.has_missed_tombstones {
             return Ok(());
         }

@@ -1,7 +1,8 @@
 //! The keys of records that are only in the bucket.
 //!
-//! A replica gets empty batches for the records that had left its source. The index makes a gap of them,
-//! and the thread fills that gap from the key sections of the objects.
+//! A replica gets empty batches for the records that had left its source, and invented markers that can hide
+//! its own earlier records. So the index makes a gap of the empty batches, and of everything that it reads before the
+//! log's decided start. The thread fills that gap from the key sections of the objects.
 
 use super::{KeyIndexes, KeyLookup, KeyLookupError};
 use pyralog_index::KeyCandidate;

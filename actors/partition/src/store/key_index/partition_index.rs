@@ -37,7 +37,8 @@ impl PartitionKeyIndex {
             ..KeyIndexOptions::new(of, indexes.settings.hash_seed)
         };
         let dir = log.key_index_dir();
-        if KeyIndex::discard_untrusted_files(&*indexes.disk, &dir)? {
+        let is_tiered_with_transactions = log.is_tiered() && log.transactions_end() > Offset::ZERO;
+        if KeyIndex::discard_untrusted_files(&*indexes.disk, &dir, is_tiered_with_transactions)? {
             tracing::info!(partition = %log.id(), "the key index is from an earlier release and is rebuilt");
         }
         let (start, stable) = (log.bounds().0, log.stable_end());
@@ -97,10 +98,12 @@ impl PartitionKeyIndex {
         self.findings.check_read(&self.log, || StoredRecords::read(&self.log, from))
     }
 
-    /// True if the bucket may have records that a read from this offset has not returned.
+    /// True if the bucket may have records that a read from this offset has not returned. Call it after
+    /// the read.
     pub(super) fn may_lack_cold_keys(&self, read: &[StoredRecords], from: Offset) -> bool {
         self.log.is_tiered()
-            && (from < self.log.bounds().0 || read.iter().any(StoredRecords::replaces_records))
+            && (self.log.decided_start().is_none_or(|start| from < start)
+                || read.iter().any(StoredRecords::replaces_records))
             && !ClusterBug::ColdKeysAreSkipped.is_planted()
     }
 

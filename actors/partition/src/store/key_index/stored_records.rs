@@ -2,6 +2,7 @@
 //! decompressed have no keys.
 
 use bytes::Bytes;
+use pyralog_bugs::ClusterBug;
 use pyralog_index::KeyIndex;
 use pyralog_log::{LogError, LogReadResult, PartitionLog, StoredBatch};
 use pyralog_model::{
@@ -53,7 +54,8 @@ impl StoredRecords {
 
     /// True if the stored batch only covers offsets that had records.
     pub(super) fn replaces_records(&self) -> bool {
-        self.header.records() == 0 && !self.header.is_control() && !self.is_emptied
+        let is_emptied = self.is_emptied && !ClusterBug::LocalAbortsAreCold.is_planted();
+        self.header.records() == 0 && !self.header.is_control() && !is_emptied
     }
 
     /// The offset after the batch.

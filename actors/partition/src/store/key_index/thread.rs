@@ -133,9 +133,14 @@ impl KeyIndexThread {
 
     fn update_index(&self, slot: &Arc<PartitionIndexSlot>) -> Result<(), KeyLookupError> {
         let (start, end) = (slot.log.visible_start(), slot.log.stable_end());
-        // The commit offset can move without an append, which would not start another pass.
-        if end < slot.log.end() {
+        // Without the decided start, all keys would have to come from the bucket.
+        let awaits_start = slot.log.is_tiered() && slot.log.decided_start().is_none();
+        // That start and the commit offset can move without an append, which would not start another pass.
+        if awaits_start || end < slot.log.end() {
             self.indexes.has_work.store(true, Ordering::Release);
+        }
+        if awaits_start {
+            return Ok(());
         }
         let awaits_commit =
             end < slot.log.unchanged_end() && !ClusterBug::IndexSkipsUncommitted.is_planted();
