@@ -18,6 +18,9 @@ use std::time::Duration;
 /// Rows per page.
 const PAGE_ROWS: usize = 1_000;
 
+/// The longest value that is printed beside others, in bytes. The widths of a table have 16 bits.
+const CELL_BYTES_MAX: usize = 65_000;
+
 const NULL: &str = "NULL";
 
 pub struct TablePrinter {
@@ -30,7 +33,7 @@ pub struct TablePrinter {
     rows: u64,
 }
 
-/// Layout of the rows. The first page determines it.
+/// Layout of the rows. The first page determines it, unless a later one has a very long value.
 enum TableLayout {
     /// Columns side by side, with these widths. Without a terminal they are minimum widths.
     SideBySide(Vec<usize>),
@@ -48,6 +51,9 @@ impl TablePrinter {
     fn print_page(&mut self, out: &mut dyn Write) -> Result<(), Failure> {
         let page = std::mem::take(&mut self.page);
         let is_first = self.layout.is_none();
+        if page.iter().flatten().flatten().any(|cell| cell.len() > CELL_BYTES_MAX) {
+            self.layout = Some(expanded_layout(&self.columns));
+        }
         let layout =
             self.layout.get_or_insert_with(|| choose_layout(&self.columns, &page, self.terminal));
         match layout {
@@ -61,6 +67,7 @@ impl TablePrinter {
                         None => ColumnConstraint::LowerBoundary(width),
                     });
                 }
+                self.rows += page.len() as u64;
                 for line in table.lines() {
                     writeln!(out, "{}", line.trim_end())?;
                 }
@@ -113,14 +120,18 @@ fn choose_layout(
 ) -> TableLayout {
     let natural = build_table(columns, page, true).column_max_content_widths();
     let natural: Vec<usize> = natural.into_iter().map(usize::from).collect();
-    let name = columns.iter().map(|column| column.name.chars().count()).max();
     match terminal {
         None => TableLayout::SideBySide(natural),
         Some(width) => match column_widths(&natural, width) {
             Some(widths) => TableLayout::SideBySide(widths),
-            None => TableLayout::Expanded(name.unwrap_or(0)),
+            None => expanded_layout(columns),
         },
     }
+}
+
+fn expanded_layout(columns: &[SqlColumn]) -> TableLayout {
+    let name = columns.iter().map(|column| column.name.chars().count()).max();
+    TableLayout::Expanded(name.unwrap_or(0))
 }
 
 /// Builds a table with numbers aligned to the right.
@@ -212,6 +223,13 @@ at       2013-01-01 10:00:00
         let wrapped = shown_at(Some(48), rows);
         assert!(wrapped.lines().all(|line| line.chars().count() <= 48), "{wrapped}");
         assert!(wrapped.starts_with("carrier"), "{wrapped}");
+    }
+
+    #[test]
+    fn a_value_that_is_too_long_for_a_table_gets_its_own_line() {
+        let long = "x".repeat(70_000);
+        let text = shown_at(None, &serde_json::json!([[long, 1, null]]).to_string());
+        assert_eq!(text, format!("── 1 ──\ncarrier  {long}\nn        1\nat       NULL\n"));
     }
 
     #[test]
