@@ -15,7 +15,8 @@ pub enum Readiness {
     Copying,
     /// The node serves.
     Ready,
-    /// The store has failed. Nothing more is acknowledged, and the process will end.
+    /// The store has failed, so nothing more is acknowledged and the process will end. Or the Obelisk
+    /// of this node has failed, and has not recovered yet.
     Failed,
     /// The node is shutting down.
     Stopping,

@@ -16,6 +16,9 @@ pub struct StatusResponse {
     pub readiness: Readiness,
     /// The condition that the node waits for before it is ready.
     pub waits_for: Option<String>,
+    /// Why the Obelisk of this node does not work. `null` if it works, or only waits for the others.
+    #[serde(default)]
+    pub obelisk_failure: Option<String>,
     /// The name of the node.
     pub node: String,
     /// The number of the node in the directory. It is also the Kafka broker id.

@@ -15,7 +15,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
 
 /// The largest snapshot that is accepted from a peer, in bytes.
-const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
+const SNAPSHOT_BYTES_MAX: u64 = 512 << 20;
 
 pub(crate) struct ActiveReplica {
     /// Its id in openraft.

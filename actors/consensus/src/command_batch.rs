@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 /// The longest command, in bytes.
-pub const COMMAND_BYTES_MAX: usize = 128 << 10;
+pub const COMMAND_BYTES_MAX: usize = 385 << 10;
 
 /// Commands in the order in which they are applied.
 #[derive(Debug, Clone)]

@@ -54,6 +54,8 @@ pub(crate) struct RaftGroupShared {
     pub(crate) has_diverged: AtomicBool,
     /// How often a log was discarded in this process.
     pub(crate) discards: AtomicU64,
+    /// Why the replica has ended, until a later run has recovered.
+    pub(crate) failure: watch::Sender<Option<String>>,
     pub(crate) core_lock: CoreLock,
     pub(crate) mutation: ActiveMutation,
 }
@@ -82,9 +84,16 @@ impl RaftGroup {
             replica: watch::Sender::new(None),
             has_diverged: AtomicBool::new(false),
             discards: AtomicU64::new(0),
+            failure: watch::Sender::new(None),
             core_lock: CoreLock::default(),
             mutation,
         }))
+    }
+
+    /// Why the replica has ended, unless a later run knows a leader and has applied the entries that
+    /// it found in its log. So a replica that ends at the same entry in every run stays failed.
+    pub fn failure(&self) -> Option<String> {
+        self.0.failure.borrow().clone()
     }
 
     /// Commits `command`, applies it, and returns the answer of the state machine.

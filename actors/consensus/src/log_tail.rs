@@ -310,9 +310,10 @@ impl LogTail {
         removed.map(|(_, entry)| entry.log_id.index)
     }
 
-    /// Whether the log accepts no more entries until it is compacted.
+    /// Whether the log accepts no more entries until it is compacted. Compaction retains the last
+    /// entries, which alone exceed `FULL_BYTES` if one of them has a long command.
     pub(crate) fn is_full(&self) -> bool {
-        self.bytes() >= FULL_BYTES
+        self.bytes() >= FULL_BYTES && self.compact_upto().is_some()
     }
 
     /// Whether the log is full and its compaction needs no further entries.

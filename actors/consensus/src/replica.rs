@@ -137,7 +137,10 @@ impl Actor for RaftReplica {
         match message {
             RaftReplicaMessage::Learned => state.learn().await,
             RaftReplicaMessage::Admitted => state.start_core(myself).await,
-            RaftReplicaMessage::CoreEnded(reason) => Err(reason.into()),
+            RaftReplicaMessage::CoreEnded(reason) => {
+                state.arguments.group.0.failure.send_replace(Some(reason.clone()));
+                Err(reason.into())
+            }
             RaftReplicaMessage::Observe(reply) => {
                 state.observe(reply);
                 Ok(())
@@ -238,6 +241,9 @@ struct PublishedState(Arc<RaftGroupShared>);
 impl Drop for PublishedState {
     fn drop(&mut self) {
         self.0.replica.send_replace(None);
+        self.0.failure.send_modify(|failure| {
+            failure.get_or_insert_with(|| "its Raft replica has stopped".to_owned());
+        });
         self.0.state.send_modify(|state| (state.role, state.ready) = (RaftRole::Away, false));
     }
 }

@@ -61,7 +61,13 @@ impl HttpContext {
     /// A copy of the readiness. A `borrow` holds a lock to the end of its statement, so a second
     /// one there can deadlock with a writer.
     pub fn current_readiness(&self) -> Readiness {
-        *self.readiness.borrow()
+        let readiness = *self.readiness.borrow();
+        match readiness {
+            Readiness::Ready | Readiness::Copying if (self.obelisk_failure)().is_some() => {
+                Readiness::Failed
+            }
+            _ => readiness,
+        }
     }
 
     /// Waits until the server is stopped. Returns the error that ends open streams.

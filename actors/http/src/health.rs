@@ -39,8 +39,11 @@ fn check_response(
     }
 }
 
-/// Returns what a starting node waits for. `None` if it is only the recovery of its own data.
+/// Returns what a node waits for before it is ready. `None` if it is only the recovery of its own data.
 pub fn waits_for(readiness: Readiness, context: &HttpContext) -> Option<String> {
+    if let Some(failure) = obelisk_failure(readiness, context) {
+        return Some(format!("the Obelisk of this node does not work: {failure}"));
+    }
     if readiness == Readiness::Copying {
         return Some(
             "the copies of this node are not in sync yet; see `pyralog status`".to_owned(),
@@ -56,4 +59,10 @@ pub fn waits_for(readiness: Readiness, context: &HttpContext) -> Option<String> 
         None => format!("no Obelisk reached yet at {names}"),
         Some(error) => format!("not registered yet with an Obelisk at {names}: {}", error.message),
     })
+}
+
+/// Returns why the Obelisk of this node does not work. A shutdown is no failure.
+pub fn obelisk_failure(readiness: Readiness, context: &HttpContext) -> Option<String> {
+    (context.obelisk_failure)()
+        .filter(|_| matches!(readiness, Readiness::Starting | Readiness::Failed))
 }

@@ -83,6 +83,8 @@ pub struct HttpArguments {
     pub node_info: NodeInfo,
     /// The readiness of the node.
     pub readiness: watch::Receiver<Readiness>,
+    /// Returns why the Obelisk of this node does not work, if the node has one.
+    pub obelisk_failure: Arc<dyn Fn() -> Option<String> + Send + Sync>,
     /// The clock.
     pub clock: Arc<dyn Clock>,
     /// Writes further metrics to `/metrics`.

@@ -65,6 +65,7 @@ pub async fn status(context: HttpContext) -> Json<StatusResponse> {
         role: info.role.clone(),
         readiness,
         waits_for: health::waits_for(readiness, &context),
+        obelisk_failure: health::obelisk_failure(readiness, &context),
         node: info.name.clone(),
         number: number.map(|number| number.0),
         cluster: directory.cluster().map(|cluster| cluster.to_string()),

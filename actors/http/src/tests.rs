@@ -30,6 +30,7 @@ struct TestServer {
     context: HttpContext,
     router: Router,
     readiness: watch::Sender<Readiness>,
+    obelisk_failure: watch::Sender<Option<String>>,
     stop: watch::Sender<bool>,
 }
 
@@ -54,6 +55,7 @@ impl TestServer {
             entropy: Arc::new(RealEntropy),
         });
         let (readiness, readiness_seen) = watch::channel(Readiness::Ready);
+        let (obelisk_failure, failure_seen) = watch::channel(None);
         let (stop, stopping) = watch::channel(false);
         let arguments = HttpArguments {
             access: Access::new(
@@ -78,6 +80,7 @@ impl TestServer {
             tree: Arc::default(),
             node_info: node_info(&*clock),
             readiness: readiness_seen,
+            obelisk_failure: Arc::new(move || failure_seen.borrow().clone()),
             clock,
             additional_metrics: Arc::new(|_| ()),
             debug_faults: false,
@@ -93,7 +96,7 @@ impl TestServer {
         };
         let router = router
             .layer(axum::Extension(HttpClient { info: Arc::new(info), login: Arc::default() }));
-        TestServer { obelisk, context, router, readiness, stop }
+        TestServer { obelisk, context, router, readiness, obelisk_failure, stop }
     }
 
     /// Returns the status and the body of the response.
@@ -225,6 +228,20 @@ async fn invalid_requests_have_status_and_code() {
         let error = TestServer::error(server.json(method, path, body).await);
         assert_eq!(error, (status, code.to_owned()), "{method} {path}");
     }
+}
+
+#[tokio::test]
+async fn a_node_is_not_ready_while_its_obelisk_has_failed() {
+    let server = TestServer::new();
+    server.obelisk_failure.send_replace(Some("it panicked".to_owned()));
+    let expected = "failed: the Obelisk of this node does not work: it panicked\n";
+    assert_eq!(server.text("GET", "/readyz", "").await, (503, expected.into()));
+    let (_, status) = server.json("GET", "/v1/status", Value::Null).await;
+    assert_eq!(status["obelisk_failure"], "it panicked");
+    let (_, page) = server.text("GET", "/metrics", "").await;
+    assert!(page.contains("pyralog_ready 0"), "{page}");
+    server.obelisk_failure.send_replace(None);
+    assert_eq!(server.text("GET", "/readyz", "").await, (200, "ready\n".into()));
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 
 use pyralog_model::{ApiError, ErrorCode};
 use ractor::rpc::CallResult;
-use ractor::{ActorRef, Message, RpcReplyPort};
+use ractor::{ActorRef, ActorStatus, Message, RpcReplyPort};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -68,6 +68,12 @@ impl<M: Message> ObeliskActorSlot<M> {
     fn outcome_unknown(&self, cause: &str) -> ApiError {
         let message = format!("{} {cause}; the change may or may not have been made", self.name);
         ApiError::new(ErrorCode::Timeout, message)
+    }
+
+    /// Names the actor if it has stopped, and no later one has started.
+    pub(crate) fn failure(&self) -> Option<String> {
+        let has_stopped = self.lock().as_ref()?.get_status() == ActorStatus::Stopped;
+        has_stopped.then(|| format!("{} has stopped", self.name))
     }
 
     /// Sends a message without an answer, if the actor runs.
@@ -144,6 +150,7 @@ mod tests {
         for is_change in [true, false] {
             let (actor, join) = Actor::spawn(None, Dying, ()).await.unwrap();
             slot.set(actor);
+            assert_eq!(slot.failure(), None);
             match is_change {
                 true => {
                     assert_eq!(code(slot.change(TestMessage::Change).await), ErrorCode::Timeout)
@@ -153,6 +160,7 @@ mod tests {
                 }
             }
             join.await.unwrap();
+            assert_eq!(slot.failure().as_deref(), Some("the actor has stopped"));
             let gone = code(slot.change(TestMessage::Change).await);
             assert_eq!(gone, ErrorCode::Unavailable, "the actor does not get the message");
         }

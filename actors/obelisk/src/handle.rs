@@ -14,7 +14,7 @@ use crate::recent_commands::RecentCommandsLimits;
 use crate::timestamp_oracle::TimestampOracle;
 use pyralog_cluster::{LinkService, ServiceFuture};
 use pyralog_consensus::{RaftGroup, RaftGroupId};
-use pyralog_directory::Directory;
+use pyralog_directory::{DIRECTORY_BYTES_MAX, Directory};
 use pyralog_env::Clock;
 use pyralog_model::StoreId;
 use pyralog_pharaoh::{
@@ -36,6 +36,8 @@ pub struct ObeliskLimits {
     pub commands_max: usize,
     /// The maximum size of these commands.
     pub commands_bytes_max: usize,
+    /// The size of the directory at which additions are refused.
+    pub directory_bytes_max: usize,
     /// The term of a lane's lease.
     pub lease_term_ms: u32,
 }
@@ -48,6 +50,7 @@ impl Default for ObeliskLimits {
             followers_max: 1_024,
             commands_max,
             commands_bytes_max: bytes_max,
+            directory_bytes_max: DIRECTORY_BYTES_MAX,
             lease_term_ms: 600_000,
         }
     }
@@ -87,7 +90,11 @@ impl ObeliskHandle {
     pub fn new(store: StoreId, clock: Arc<dyn Clock>, limits: ObeliskLimits) -> ObeliskHandle {
         let ObeliskLimits { commands_max, commands_bytes_max: bytes_max, .. } = limits;
         let recent = RecentCommandsLimits { commands_max, bytes_max };
-        let group = ObeliskGroup::new(RaftGroup::new(RaftGroupId::OBELISKS), recent);
+        let group = ObeliskGroup::new(
+            RaftGroup::new(RaftGroupId::OBELISKS),
+            recent,
+            limits.directory_bytes_max,
+        );
         let arena = ObeliskActorSlot::new("the arena of counters");
         let wall_clock = ObeliskClock::new(Arc::clone(&clock), group.state().hub().clone());
         let allocator = |name| CounterAllocator::new(name, arena.clone());
@@ -121,6 +128,15 @@ impl ObeliskHandle {
     /// Publishes the directory, for a node without a copy of its own.
     pub fn hub(&self) -> DirectoryHub {
         self.0.group.state().hub().clone()
+    }
+
+    /// Why this Obelisk cannot work, from a failure of its actors until it has recovered. An Obelisk
+    /// that only waits for the others has no failure.
+    pub fn failure(&self) -> Option<String> {
+        let ObeliskShared { group, membership, change_feed, arena, .. } = &*self.0;
+        let actor =
+            || membership.failure().or_else(|| change_feed.failure()).or_else(|| arena.failure());
+        group.raft().failure().or_else(actor)
     }
 
     /// Sets the guard that this Obelisk asks before it issues anything, so that one of two running

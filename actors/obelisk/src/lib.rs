@@ -21,7 +21,7 @@
 //!   `requests`: executes requests; `actor_slot`: references to its actors.
 //! - `obelisk_group`: the Raft group; `replicated_state`: the directory and the ledger that it
 //!   replicates; `membership`, [`ObeliskPeerTransport`]: the other Obelisks; `group_marker`: detects a lost
-//!   disk.
+//!   disk; `directory_budget`: limits the size of the directory.
 //! - `change_feed`, `recent_commands`: send the directory to nodes that follow it.
 //! - `arena`: the file with all counters; `counter_allocator`, `counter_service`: issue their
 //!   values.
@@ -34,6 +34,7 @@ mod handle;
 mod obelisk;
 mod requests;
 
+mod directory_budget;
 mod group_marker;
 mod membership;
 mod obelisk_group;

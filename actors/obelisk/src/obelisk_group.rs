@@ -7,12 +7,13 @@
 //! Only the leader accepts proposals. Other Obelisks answer `elsewhere` at once, and the client
 //! finds the leader. The local state may be behind the leader's.
 
+use crate::directory_budget::DirectoryBudget;
 use crate::recent_commands::RecentCommandsLimits;
 use crate::replicated_state::{ReplicatedState, decode_outcome};
-use pyralog_consensus::{RaftGroup, RaftGroupError, RaftGroupState, RaftRole};
+use pyralog_consensus::{COMMAND_BYTES_MAX, RaftGroup, RaftGroupError, RaftGroupState, RaftRole};
 use pyralog_directory::{
-    ClusterCommand, ClusterOutcome, DirectoryCommand, DirectoryOutcome, LedgerCommand,
-    LedgerOutcome,
+    ClusterCommand, ClusterOutcome, DIRECTORY_COMMAND_BYTES_MAX, DirectoryCommand,
+    DirectoryOutcome, LedgerCommand, LedgerOutcome,
 };
 use pyralog_model::{ApiError, ErrorCode, StoreId};
 use std::fmt;
@@ -23,6 +24,9 @@ use std::time::Duration;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long an Obelisk may have no leader before clients that wait here are redirected.
 const ISOLATION_TIMEOUT: Duration = Duration::from_secs(1);
+
+// In the Raft log, one byte precedes a command of the directory.
+const _: () = assert!(DIRECTORY_COMMAND_BYTES_MAX < COMMAND_BYTES_MAX);
 
 /// A committed command of the directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,12 +41,23 @@ pub(crate) struct CommittedChange {
 pub(crate) struct ObeliskGroup {
     raft: RaftGroup,
     state: ReplicatedState,
+    budget: Arc<DirectoryBudget>,
     discovered: Arc<Mutex<Option<Vec<StoreId>>>>,
 }
 
 impl ObeliskGroup {
-    pub(crate) fn new(raft: RaftGroup, limits: RecentCommandsLimits) -> ObeliskGroup {
-        ObeliskGroup { raft, state: ReplicatedState::new(limits), discovered: Arc::default() }
+    pub(crate) fn new(
+        raft: RaftGroup,
+        limits: RecentCommandsLimits,
+        directory_bytes_max: usize,
+    ) -> ObeliskGroup {
+        let budget = Arc::new(DirectoryBudget::new(directory_bytes_max));
+        ObeliskGroup {
+            raft,
+            state: ReplicatedState::new(limits),
+            budget,
+            discovered: Arc::default(),
+        }
     }
 
     /// The stores of the configured Obelisks, this one included. Empty until all have answered;
@@ -74,10 +89,13 @@ impl ObeliskGroup {
         state.role == RaftRole::Leader && state.ready
     }
 
-    /// Returns an error when this Obelisk has had no leader for a second.
+    /// Returns an error when this Obelisk has had no leader for a second, or has failed for that long.
     pub(crate) async fn wait_until_isolated(&self) -> ApiError {
         let mut states = self.raft.watch();
-        let is_isolated = |state: &RaftGroupState| state.quorum_lost || state.leader.is_none();
+        // A replica that fails again and again knows a leader in each of its short runs.
+        let is_isolated = |state: &RaftGroupState| {
+            state.quorum_lost || state.leader.is_none() || self.raft.failure().is_some()
+        };
         while states.wait_for(is_isolated).await.is_ok() {
             let reconnected = states.wait_for(|state| !is_isolated(state));
             if tokio::time::timeout(ISOLATION_TIMEOUT, reconnected).await.is_err() {
@@ -117,8 +135,21 @@ impl ObeliskGroup {
         }
     }
 
+    /// Every command enters the Raft log here. The checks keep out what an Obelisk could not read
+    /// again, as a command or in a snapshot.
     async fn propose(&self, command: &ClusterCommand) -> Result<ClusterOutcome, ApiError> {
-        let proposed = self.raft.propose(command.encode(), PROPOSAL_TIMEOUT).await;
+        let level = self.state.read().directory.level();
+        let bytes = command.encode_proposal(level)?;
+        let _permit = match command {
+            // The directory of a follower may lack a deletion. Raft refuses its proposal anyway.
+            ClusterCommand::Directory(command)
+                if command.is_addition() && self.raft_state().role == RaftRole::Leader =>
+            {
+                Some(self.budget.admit(command, &self.state).await?)
+            }
+            _ => None,
+        };
+        let proposed = self.raft.propose(bytes, PROPOSAL_TIMEOUT).await;
         decode_outcome(&proposed.map_err(api_error)?)
     }
 

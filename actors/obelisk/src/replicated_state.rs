@@ -8,6 +8,7 @@ use pyralog_directory::{
 };
 use pyralog_model::ApiError;
 use pyralog_pharaoh::DirectoryHub;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 /// Clones share the state.
@@ -16,6 +17,7 @@ pub(crate) struct ReplicatedState {
     cluster: Arc<RwLock<ClusterState>>,
     recent_commands: Arc<Mutex<RecentCommands>>,
     hub: DirectoryHub,
+    growth_bytes: Arc<AtomicUsize>,
 }
 
 impl ReplicatedState {
@@ -24,6 +26,7 @@ impl ReplicatedState {
             cluster: Arc::default(),
             recent_commands: Arc::new(Mutex::new(RecentCommands::new(0, limits))),
             hub: DirectoryHub::default(),
+            growth_bytes: Arc::default(),
         }
     }
 
@@ -40,6 +43,16 @@ impl ReplicatedState {
     /// The last commands of the directory.
     pub(crate) fn recent_commands(&self) -> MutexGuard<'_, RecentCommands> {
         self.recent_commands.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The sum of the estimates of what commands and snapshots have added to the directory in this
+    /// process. It increases after every change, also after a deletion.
+    pub(crate) fn growth_bytes(&self) -> usize {
+        self.growth_bytes.load(Ordering::Acquire)
+    }
+
+    fn record_growth(&self, bytes: usize) {
+        self.growth_bytes.fetch_add(bytes, Ordering::AcqRel);
     }
 
     fn write(&self) -> RwLockWriteGuard<'_, ClusterState> {
@@ -79,6 +92,7 @@ impl ObeliskStateMachine {
     /// The command is in `recent_commands` before the directory is published, because nodes fetch
     /// it then.
     fn publish_command(&self, command: DirectoryCommand) {
+        self.state.record_growth(command.growth_bytes());
         let bytes = command.encode().len();
         let mut recent = self.state.recent_commands();
         recent.push(command, bytes);
@@ -88,10 +102,12 @@ impl ObeliskStateMachine {
     }
 
     fn apply_command(&self, command: &[u8]) -> Result<ClusterOutcome, ApiError> {
-        // An Obelisk that skipped the command would diverge from the others.
-        let command = ClusterCommand::decode(command).unwrap_or_else(|error| {
-            panic!("the Obelisks committed a command that this version cannot read: {error}")
-        });
+        // An Obelisk that skipped a command which others have applied would diverge from them.
+        let command = ClusterCommand::decode(command).map_err(|error| {
+            error.rejection().unwrap_or_else(|| {
+                panic!("the Obelisks committed a command that this version cannot read: {error}")
+            })
+        })?;
         let mut cluster = self.state.write();
         let before = cluster.directory.last_index();
         let outcome = cluster.apply(&command)?;
@@ -118,6 +134,7 @@ impl StateMachine for ObeliskStateMachine {
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), String> {
         let cluster = ClusterState::restore(snapshot).map_err(|error| error.to_string())?;
         self.replace(cluster);
+        self.state.record_growth(snapshot.len());
         Ok(())
     }
 }
@@ -126,4 +143,44 @@ impl StateMachine for ObeliskStateMachine {
 pub(crate) fn decode_outcome(bytes: &[u8]) -> Result<ClusterOutcome, ApiError> {
     let outcome = postcard::from_bytes::<Result<ClusterOutcome, ApiError>>(bytes);
     outcome.expect("this process has encoded it")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pyralog_model::{ClusterId, ColumnKind, ErrorCode, LogNumber, Schema, SchemaColumn};
+
+    fn alter_schema(names: impl Iterator<Item = String>) -> Vec<u8> {
+        let columns = names.map(|name| SchemaColumn { name, kind: ColumnKind::Text }).collect();
+        let (number, schema) = (LogNumber(1), Schema { version: 1, columns });
+        ClusterCommand::Directory(DirectoryCommand::AlterSchema { number, schema }).encode()
+    }
+
+    fn founded_machine() -> ObeliskStateMachine {
+        let state = ReplicatedState::new(RecentCommandsLimits::default());
+        let mut machine = ObeliskStateMachine::new(state);
+        let found = DirectoryCommand::FoundCluster { cluster: ClusterId(1) };
+        decode_outcome(&machine.apply(&ClusterCommand::Directory(found).encode())).unwrap();
+        machine
+    }
+
+    #[test]
+    fn commands_that_an_earlier_release_committed_and_could_not_decode_change_nothing() {
+        let long = alter_schema((0..600).map(|number| format!("{number:q<120}")));
+        let invalid = alter_schema(["a", "a"].into_iter().map(str::to_owned));
+        let mut machine = founded_machine();
+        let before = machine.snapshot()();
+        for (command, code) in
+            [(long, ErrorCode::NotSupported), (invalid, ErrorCode::SchemaInvalid)]
+        {
+            assert_eq!(decode_outcome(&machine.apply(&command)).unwrap_err().code, code);
+            assert_eq!(machine.snapshot()(), before);
+        }
+    }
+
+    #[test]
+    #[should_panic(expected = "this version cannot read")]
+    fn a_command_of_a_later_release_stops_the_obelisk() {
+        founded_machine().apply(&[0, 99, 0]);
+    }
 }

@@ -15,11 +15,13 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 
 /// The maximum size of an encoded request.
-pub const REQUEST_BYTES_MAX: usize = 128 * 1024;
+pub const REQUEST_BYTES_MAX: usize = 512 * 1024;
+const _: () = assert!(pyralog_directory::DIRECTORY_COMMAND_BYTES_MAX < REQUEST_BYTES_MAX);
 /// The maximum size of an encoded response.
 pub const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 /// The maximum size of the commands, or of the snapshot's chunk, in one response.
 pub const CHANGES_BYTES_MAX: usize = 512 * 1024;
+const _: () = assert!(pyralog_directory::DIRECTORY_COMMAND_BYTES_MAX <= CHANGES_BYTES_MAX);
 const _: () = assert!(CHANGES_BYTES_MAX < RESPONSE_BYTES_MAX);
 /// The maximum number of values in one claim.
 pub const CLAIM_MAX: u32 = 100_000_000;

@@ -70,6 +70,12 @@ pub fn run(api: &ApiFlags) -> Result<(), Failure> {
         let copies = copies.map(|copies| format!("{}{remarks}\n\n", copies.describe()));
         let (copies, tiers) = (copies.unwrap_or_default(), tiers::table(&report.tiers));
         format!("{copies}{tiers}\n\n{nodes}{}", lines.join("\n"))
+    })?;
+    let StatusResponse { node, obelisk_failure, .. } = &report.node;
+    obelisk_failure.as_ref().map_or(Ok(()), |failure| {
+        let message = format!("the Obelisk of node '{node}' does not work: {failure}");
+        Err(Failure::failed(message)
+            .help("the node restarts it; `pyralog actors` and the node's log show why it ends"))
     })
 }
 

@@ -8,7 +8,7 @@ mod restores;
 
 pub use nodes::TOKENS_MAX;
 
-use crate::command::{COMMAND_BYTES_MAX, DirectoryCommand, DirectoryOutcome};
+use crate::command::{DirectoryCommand, DirectoryOutcome};
 use crate::directory::Directory;
 use crate::entry::{LogEntry, PartitionAssignment};
 use crate::error::DirectoryError;
@@ -45,6 +45,7 @@ impl Directory {
     /// # Errors
     /// The errors of `apply`, except `Index`.
     pub fn check(&self, command: &DirectoryCommand) -> Result<(), DirectoryError> {
+        command.check_length()?;
         self.check_level(command)?;
         self.check_no_restore_conflict(command)?;
         match command {
@@ -88,11 +89,9 @@ impl Directory {
             } => {
                 settings.validate()?;
                 schema.validate()?;
-                check_bytes(command)?;
                 self.check_create_log(name, *partitions, *replication_factor, *internal)
             }
             DirectoryCommand::AlterSchema { number, schema } => {
-                check_bytes(command)?;
                 self.changed_schema(*number, schema).map(|_| ())
             }
             DirectoryCommand::AddPartitions { number, partitions } => {
@@ -109,7 +108,6 @@ impl Directory {
             } => {
                 settings.validate()?;
                 schema.as_ref().map_or(Ok(()), Schema::validate)?;
-                check_bytes(command)?;
                 self.check_create_log(name, *partitions, 1, *internal)?;
                 self.check_pyramid(*node)
             }
@@ -129,54 +127,39 @@ impl Directory {
             } => {
                 settings.validate()?;
                 schema.as_ref().map_or(Ok(()), Schema::validate)?;
-                check_bytes(command)?;
                 self.check_create_log(name, *partitions, *replication_factor, *internal)?;
                 self.check_assignment(assignment, *partitions, *replication_factor)
             }
             DirectoryCommand::AddPlacedPartitions { assignment, number, partitions } => {
-                check_bytes(command)?;
                 self.check_add_partitions(*number, *partitions)?;
                 self.check_assignment_of_added(assignment, *number, *partitions)
             }
             DirectoryCommand::ChangeReplicas { number, partitions, lost } => {
-                check_bytes(command)?;
                 self.check_change_replicas(*number, partitions, lost)
             }
             DirectoryCommand::ContinueMoves { number, .. } => self.check_log_exists(*number),
             DirectoryCommand::RecoverPartitions { number, partitions, node, epoch } => {
-                check_bytes(command)?;
                 self.check_recover_partitions(*number, partitions, *node, *epoch)
             }
             DirectoryCommand::RaiseLevel { .. } => Ok(()),
             DirectoryCommand::CancelMoves { number, .. }
-            | DirectoryCommand::RevertMoves { number, .. } => {
-                check_bytes(command)?;
-                self.check_log_exists(*number)
-            }
+            | DirectoryCommand::RevertMoves { number, .. } => self.check_log_exists(*number),
             DirectoryCommand::SetProperties { changes } => {
-                check_bytes(command)?;
                 changes.iter().try_for_each(|change| self.check_property(change))
             }
             DirectoryCommand::ExchangeReplicas { number, exchanges, lost } => {
-                check_bytes(command)?;
                 self.check_change_replicas(*number, &new_replicas(exchanges), lost)?;
                 self.check_are_unchanged(*number, exchanges)
             }
-            DirectoryCommand::Backup(backup) => {
-                check_bytes(command)?;
-                self.check_backup(backup)
-            }
+            DirectoryCommand::Backup(backup) => self.check_backup(backup),
             DirectoryCommand::Mirror(mirror) => {
-                check_bytes(command)?;
                 self.check_mirror_command(mirror).map_err(DirectoryError::Mirror)
             }
-            DirectoryCommand::Access(changes) => {
-                check_bytes(command)?;
-                self.access
-                    .check(changes)
-                    .and(self.check_revocations(changes))
-                    .map_err(DirectoryError::Access)
-            }
+            DirectoryCommand::Access(changes) => self
+                .access
+                .check(changes)
+                .and(self.check_revocations(changes))
+                .map_err(DirectoryError::Access),
         }
     }
 
@@ -364,13 +347,4 @@ fn single_node(node: NodeNumber) -> PartitionAssignment {
 /// The schema of a new log.
 fn first_version(schema: &Schema) -> Schema {
     Schema { version: 1, columns: schema.columns.clone() }
-}
-
-/// Rejects commands that would be too long to be decoded again.
-fn check_bytes(command: &DirectoryCommand) -> Result<(), DirectoryError> {
-    let have = command.encode().len();
-    match have <= COMMAND_BYTES_MAX {
-        true => Ok(()),
-        false => Err(DirectoryError::SchemaBytes { have, most: COMMAND_BYTES_MAX }),
-    }
 }

@@ -7,10 +7,13 @@
 
 mod snapshot;
 
-use crate::command::{DirectoryCommand, DirectoryOutcome};
+use crate::command::{
+    DIRECTORY_COMMAND_BYTES_MAX, DirectoryCommand, DirectoryOutcome, SHORT_COMMAND_BYTES_MAX,
+};
 use crate::directory::Directory;
 use crate::error::{DecodeError, DirectoryError};
 use crate::ledger::{AllocationLedger, LedgerCommand, LedgerOutcome};
+use crate::level::FeatureLevel;
 use pyralog_model::Malformed;
 use serde::{Deserialize, Serialize};
 
@@ -121,7 +124,7 @@ const LEDGER: u8 = 1;
 /// Version of encoded ledger commands.
 const LEDGER_VERSION: u16 = 1;
 /// Maximum length of an encoded command: a directory command and its first byte.
-const BYTES_MAX: usize = crate::command::COMMAND_BYTES_MAX + 1;
+const BYTES_MAX: usize = DIRECTORY_COMMAND_BYTES_MAX + 1;
 
 impl ClusterCommand {
     /// Encodes the command for the Raft log.
@@ -136,6 +139,24 @@ impl ClusterCommand {
         bytes.push(kind);
         bytes.extend(body);
         bytes
+    }
+
+    /// Encodes the command for the Raft log of a cluster with this feature level, and checks that
+    /// the bytes can be decoded. An Obelisk stops at a committed command that it cannot decode.
+    ///
+    /// # Errors
+    /// `CommandTooLong`, `LevelTooLow`, `Schema` or `Unreadable`.
+    pub fn encode_proposal(&self, level: FeatureLevel) -> Result<Vec<u8>, DirectoryError> {
+        let bytes = self.encode();
+        ClusterCommand::decode(&bytes).map_err(|error| match error {
+            DecodeError::TooLong { have, most } => DirectoryError::CommandTooLong { have, most },
+            error => error.rejection().unwrap_or(DirectoryError::Unreadable(error)),
+        })?;
+        let needed = FeatureLevel::LONG_COMMANDS;
+        if bytes.len() > 1 + SHORT_COMMAND_BYTES_MAX && level < needed {
+            return Err(DirectoryError::LevelTooLow { needed, current: level });
+        }
+        Ok(bytes)
     }
 
     /// Decodes a command from untrusted bytes.

@@ -9,7 +9,7 @@ use crate::access::AccessChange;
 use crate::backup::BackupCommand;
 use crate::codec;
 use crate::entry::{PartitionAssignment, Roles};
-use crate::error::DecodeError;
+use crate::error::{DecodeError, DirectoryError};
 use crate::level::FeatureLevel;
 use crate::mirrors::MirrorCommand;
 use crate::properties::PropertyChange;
@@ -21,8 +21,11 @@ use pyralog_model::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Maximum length of an encoded command in bytes.
-pub(crate) const COMMAND_BYTES_MAX: usize = 64 * 1024;
+/// Maximum length of an encoded command in bytes. A new log with the largest schema needs 254 KiB
+/// for its columns, up to 60 KiB for the nodes of its partitions, and the rest for its settings.
+pub const DIRECTORY_COMMAND_BYTES_MAX: usize = 384 * 1024;
+/// Maximum length of an encoded command in bytes below [`FeatureLevel::LONG_COMMANDS`].
+pub(crate) const SHORT_COMMAND_BYTES_MAX: usize = 64 * 1024;
 /// The newest and the oldest supported version.
 const VERSION: u16 = 15;
 const OLDEST_VERSION: u16 = 2;
@@ -338,6 +341,22 @@ impl DirectoryCommand {
         codec::encode(self.version(), self)
     }
 
+    /// True if the length of the command needs [`FeatureLevel::LONG_COMMANDS`].
+    pub fn is_long(&self) -> bool {
+        self.encode().len() > SHORT_COMMAND_BYTES_MAX
+    }
+
+    /// Rejects a command that is too long for every feature level.
+    ///
+    /// # Errors
+    /// `CommandTooLong`.
+    pub fn check_length(&self) -> Result<(), DirectoryError> {
+        match (self.encode().len(), DIRECTORY_COMMAND_BYTES_MAX) {
+            (have, most) if have > most => Err(DirectoryError::CommandTooLong { have, most }),
+            _ => Ok(()),
+        }
+    }
+
     /// The version that introduced the variant.
     fn version(&self) -> u16 {
         match self {
@@ -406,7 +425,7 @@ impl DirectoryCommand {
     /// # Errors
     /// `TooLong` if there are too many bytes; otherwise the first problem of the encoding.
     pub fn decode(bytes: &[u8]) -> Result<DirectoryCommand, DecodeError> {
-        let version = codec::version(bytes, COMMAND_BYTES_MAX, OLDEST_VERSION..=VERSION)?;
+        let version = codec::version(bytes, DIRECTORY_COMMAND_BYTES_MAX, OLDEST_VERSION..=VERSION)?;
         let command: DirectoryCommand = codec::decode(bytes)?;
         if command.version() != version {
             return Err(DecodeError::NotCanonical);

@@ -78,16 +78,17 @@ pub enum DirectoryError {
     /// The schema is invalid or does not extend the current one.
     #[error(transparent)]
     Schema(#[from] SchemaError),
-    /// The schema is too large for a command.
-    #[error(
-        "the schema takes {have} bytes, but the limit is {most}; use fewer or shorter column names"
-    )]
-    SchemaBytes {
+    /// The command is too long.
+    #[error("the change takes {have} bytes, but the limit is {most}; make it in smaller steps")]
+    CommandTooLong {
         /// Length of the command.
         have: usize,
         /// Maximum length of a command.
         most: usize,
     },
+    /// The encoding of the command cannot be decoded.
+    #[error("the change is invalid, because it could not be read again: {0}")]
+    Unreadable(DecodeError),
     /// The number of replicas is 0 or exceeds the number of Pyramids.
     #[error(
         "{asked} replicas were requested, but the cluster has {nodes} nodes for data; request 1 to {nodes}"
@@ -324,6 +325,20 @@ pub enum DecodeError {
     Inconsistent(&'static str),
 }
 
+impl DecodeError {
+    /// Why all replicas reject a committed command that has this error. Earlier releases committed
+    /// commands without decoding them first.
+    ///
+    /// Returns `None` if the bytes may be damaged, or of a later release. Other replicas may have
+    /// applied that command, so this replica must stop.
+    pub fn rejection(&self) -> Option<DirectoryError> {
+        match self {
+            DecodeError::Schema(error) => Some(DirectoryError::Schema(error.clone())),
+            _ => None,
+        }
+    }
+}
+
 impl From<DirectoryError> for ApiError {
     fn from(error: DirectoryError) -> ApiError {
         let code = match &error {
@@ -336,9 +351,7 @@ impl From<DirectoryError> for ApiError {
                 ErrorCode::PartitionsInvalid
             }
             DirectoryError::Settings(_) => ErrorCode::SettingInvalid,
-            DirectoryError::Schema(_) | DirectoryError::SchemaBytes { .. } => {
-                ErrorCode::SchemaInvalid
-            }
+            DirectoryError::Schema(_) => ErrorCode::SchemaInvalid,
             DirectoryError::ReplicationFactor { .. }
             | DirectoryError::Assignment
             | DirectoryError::NoNodeStays(_)
@@ -370,6 +383,8 @@ impl From<DirectoryError> for ApiError {
             DirectoryError::LeasesExhausted { .. } => ErrorCode::Overloaded,
             DirectoryError::AlreadyFounded(_)
             | DirectoryError::NodeDescription { .. }
+            | DirectoryError::CommandTooLong { .. }
+            | DirectoryError::Unreadable(_)
             | DirectoryError::NoRole
             | DirectoryError::Property(_)
             | DirectoryError::NodeRemoved(_)

@@ -13,6 +13,7 @@
 //! | 5 | known manifests; restores that change their node; messages, timers and requests of durable actors; users, rules and quotas |
 //! | 6 | transactions; groups of the consumer protocol; `pyralog.iceberg` |
 //! | 7 | the origins of restored logs; floors of counters after a restore from archives; pages of manifests; missed recoveries; lost commits; revocations; reassigned partitions; split shards; mirrors; the schema registry; share groups |
+//! | 8 | commands of more than 64 KiB |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
@@ -33,7 +34,7 @@ impl FeatureLevel {
     /// The level of a new cluster, and of a node that advertises none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this release supports.
-    pub const LATEST: FeatureLevel = FeatureLevel(7);
+    pub const LATEST: FeatureLevel = FeatureLevel(8);
     /// A restored Pyramid skips boot numbers. Its circles would refuse it for good under a release that does not.
     pub const SKIPPED_BOOTS: FeatureLevel = FeatureLevel(2);
     /// The level that adds the properties of the cluster, and the planner that needs them.
@@ -87,6 +88,8 @@ impl FeatureLevel {
     pub const SCHEMAS: FeatureLevel = FeatureLevel(7);
     /// The level that adds share groups.
     pub const SHARE_GROUPS: FeatureLevel = FeatureLevel(7);
+    /// The level that adds commands of more than 64 KiB, such as those with a large schema.
+    pub const LONG_COMMANDS: FeatureLevel = FeatureLevel(8);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
@@ -136,6 +139,7 @@ impl DirectoryCommand {
     /// The level that the cluster must have before this command is proposed.
     pub fn required_level(&self) -> FeatureLevel {
         match self {
+            _ if self.is_long() => FeatureLevel::LONG_COMMANDS,
             _ if self.settings().is_some_and(LogSettings::has_schema_setting) => FeatureLevel::SCHEMAS,
             DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_schema_setting() => FeatureLevel::SCHEMAS,
             _ if self.settings().is_some_and(LogSettings::has_iceberg_setting) => FeatureLevel::ICEBERG,

@@ -17,6 +17,7 @@ mod counters;
 mod directory;
 mod entry;
 mod error;
+mod growth;
 mod history;
 mod lanes;
 mod ledger;
@@ -42,7 +43,9 @@ pub use backup::{
     RestoreStage, floor_after_restore,
 };
 pub use cluster_state::{ClusterCommand, ClusterOutcome, ClusterState};
-pub use command::{DirectoryCommand, DirectoryOutcome, ReplicaExchange};
+pub use command::{
+    DIRECTORY_COMMAND_BYTES_MAX, DirectoryCommand, DirectoryOutcome, ReplicaExchange,
+};
 pub use counters::COUNTERS_MAX;
 pub use directory::Directory;
 pub use entry::{
@@ -50,6 +53,7 @@ pub use entry::{
     PartitionMove, Placement, REPLICAS_MAX, Roles,
 };
 pub use error::{DecodeError, DirectoryError};
+pub use growth::DIRECTORY_BYTES_MAX;
 pub use history::{DirectoryVersion, HistoryMatch};
 pub use lanes::LANE_LEASE_MS_MAX;
 pub use ledger::{

@@ -160,6 +160,7 @@ pub async fn start_node_with(
     let obelisk = arguments.obelisk.as_ref();
     let obelisk = obelisk.map(|settings| LocalObelisk::new(&arguments, settings));
     let pharaoh = new_pharaoh(&arguments, obelisk.as_ref());
+    let obelisk_handle = obelisk.as_ref().map(|obelisk| obelisk.handle.clone());
     if let Some(obelisk) = obelisk {
         obelisk.handle.set_issuance_guard(pharaoh.issuance_guard());
         children.push(obelisk.child(&arguments, &pharaoh, &health, internals.slots)?);
@@ -239,6 +240,7 @@ pub async fn start_node_with(
         tree: Arc::clone(&tree_cell),
         node_info: arguments.node_info,
         readiness: arguments.readiness,
+        obelisk_failure: Arc::new(move || obelisk_handle.as_ref()?.failure()),
         clock: Arc::clone(&arguments.clock),
         additional_metrics,
         debug_faults: arguments.debug_faults,

@@ -116,8 +116,8 @@ fn a_new_cluster_raises_the_level_with_its_first_log() {
     let node = NodePlan::new(&folder.path().join("data"), folder.path()).start().unwrap();
     assert_eq!(level(&node), 1);
     run(node.plan.http(), &["log", "create", "rides"]);
-    assert_eq!(level(&node), 7);
-    wait_for_format(&node, 11);
+    assert_eq!(level(&node), 8);
+    wait_for_format(&node, 12);
 }
 
 fn start_fixture(name: &str, folder: &Path) -> ServerProcess {
@@ -150,7 +150,7 @@ fn the_data_directory_of_each_format_opens_and_keeps_its_level() {
         assert_eq!(level(&node), expect, "{fixture}");
         wait_for_format(&node, 4 + expect as u32);
         run(node.plan.http(), &["node", "raise-level"]);
-        wait_for_format(&node, 11);
+        wait_for_format(&node, 12);
     }
 }
 

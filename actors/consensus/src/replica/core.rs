@@ -17,7 +17,8 @@ use crate::raft_types::{
 };
 use crate::state_machine::GroupStateMachine;
 use crate::{
-    GroupKnowledge, RaftGroupState, RaftMember, RaftMemberState, RaftRole, ReplicaAdmission,
+    GroupKnowledge, RaftGroup, RaftGroupState, RaftMember, RaftMemberState, RaftRole,
+    ReplicaAdmission,
 };
 use openraft::rt::WatchReceiver;
 use openraft::storage::RaftStateMachine;
@@ -185,6 +186,7 @@ impl RunningCore {
             mutation,
         ));
         tasks.spawn(run_leadership_checks(raft.clone(), *timing, check_queue, mutation));
+        tasks.spawn(clear_failure_when_recovered(group.clone()));
         let (state, followed) = (group.0.state.clone(), Arc::clone(&replica));
         tasks.spawn(async move {
             let compaction = LogCompaction::new(raft, tail, mutation);
@@ -236,6 +238,19 @@ fn raft_config() -> Config {
         // A follower whose disk went back must not take its leader down.
         allow_log_reversion: Some(true),
         ..Config::default()
+    }
+}
+
+/// Waits until the replica knows a leader and has applied the entries that its log has now. The
+/// leader may replace some of them by fewer entries.
+async fn clear_failure_when_recovered(group: RaftGroup) {
+    let mut states = group.watch();
+    let stored_index = states.borrow().last_index;
+    let has_recovered = |state: &RaftGroupState| {
+        state.leader.is_some() && state.applied_index >= stored_index.min(state.last_index)
+    };
+    if states.wait_for(has_recovered).await.is_ok() {
+        group.0.failure.send_replace(None);
     }
 }
 

@@ -1,13 +1,17 @@
 //! A state machine that stores every command, so that tests find lost and repeated commands.
 
 use crate::StateMachine;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The state machine panics when this command is applied for the first time in the process.
 pub const POISON: u64 = 0xdead;
 static POISONED: AtomicBool = AtomicBool::new(false);
+
+/// The state machine panics whenever this command is applied.
+pub const FATAL: u64 = 0xfa7a1;
+pub static FATAL_ATTEMPTS: AtomicU64 = AtomicU64::new(0);
 
 /// A snapshot that ends with this command takes a second.
 pub const SLOW: u64 = 0x510e;
@@ -23,6 +27,10 @@ impl StateMachine for HistoryMachine {
         // Further bytes only make the command longer.
         let command = u64::from_le_bytes(command[..8].try_into().unwrap());
         assert!(command != POISON || POISONED.swap(true, Ordering::SeqCst), "poison");
+        if command == FATAL {
+            FATAL_ATTEMPTS.fetch_add(1, Ordering::SeqCst);
+            panic!("fatal");
+        }
         let mut history = self.0.lock().unwrap();
         history.push(command);
         (history.len() as u64 - 1).to_le_bytes().to_vec()

@@ -16,6 +16,9 @@ use openraft::raft::AppendEntriesRequest;
 use openraft::vote::RaftLeaderId;
 use std::ops::Range;
 
+/// Three commands of this length fill the log.
+const LONG_COMMAND_BYTES: usize = 128 << 10;
+
 #[test]
 fn proposals_continue_when_a_full_disk_has_room_again() {
     let mut cluster = TestCluster::new(1, 1, None);
@@ -69,7 +72,7 @@ fn the_log_stays_short_with_commands_of_any_size() {
     let mut cluster = TestCluster::new(3, 3, None);
     cluster.bootstrap();
     let group = cluster.nodes[cluster.leader()].group().clone();
-    for size in [8, 100, 1_000, 20_000, crate::COMMAND_BYTES_MAX] {
+    for size in [8, 100, 1_000, 20_000, LONG_COMMAND_BYTES] {
         let proposals = (0..40u64.max(2_000_000 / size as u64).min(3_000)).map(|number| {
             let mut command = vec![1; size];
             command[..8].copy_from_slice(&(number << 32 | size as u64).to_le_bytes());
@@ -90,6 +93,20 @@ fn the_log_stays_short_with_commands_of_any_size() {
     // A replica that has missed all of this gets a snapshot.
     cluster.nodes[0].kill();
     cluster.nodes[0].start(true);
+    cluster.settle();
+}
+
+#[test]
+fn commands_follow_one_that_fills_the_log_alone() {
+    let mut cluster = TestCluster::new(3, 3, None);
+    cluster.bootstrap();
+    let group = cluster.nodes[cluster.leader()].group().clone();
+    let longest = crate::COMMAND_BYTES_MAX;
+    for (number, size) in (1u64..).zip([longest, 8, longest, longest, 8]) {
+        let mut command = vec![1; size];
+        command[..8].copy_from_slice(&(number << 32).to_le_bytes());
+        cluster.clients.block_on(group.propose(command, TIMEOUT)).unwrap();
+    }
     cluster.settle();
 }
 
@@ -115,10 +132,10 @@ fn send(cluster: &TestCluster, body: RaftRequestBody) -> RaftResponse {
     RaftResponse::decode(&cluster.clients.block_on(answer)).unwrap()
 }
 
-/// Sends entries with the longest commands. The replica must accept all of them.
+/// Sends entries with long commands. The replica must accept all of them.
 #[track_caller]
 fn append(cluster: &TestCluster, indexes: Range<u64>, committed: Option<u64>, command: u64) {
-    let mut bytes = vec![0; crate::COMMAND_BYTES_MAX];
+    let mut bytes = vec![0; LONG_COMMAND_BYTES];
     bytes[..8].copy_from_slice(&command.to_le_bytes());
     let entry = |index| {
         let batch = CommandBatch::new([bytes.as_slice()].into_iter());
@@ -187,7 +204,7 @@ fn resign_with_postponed_purge(mutation: Option<RaftMutation>) -> (TestCluster, 
     let tail = group.replica().unwrap().tail.clone();
     cluster.network.cut_off(&cluster.nodes[(old + 1) % 3].member, &cluster.members());
     for _ in 0..3 {
-        let command = vec![0; crate::COMMAND_BYTES_MAX];
+        let command = vec![0; LONG_COMMAND_BYTES];
         cluster.clients.block_on(group.propose(command, super::TIMEOUT)).unwrap();
     }
     cluster.clients.block_on(group.resign());

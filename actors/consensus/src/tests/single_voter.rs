@@ -1,8 +1,9 @@
 //! A group with one replica.
 
-use super::command_history::POISON;
+use super::command_history::{FATAL, FATAL_ATTEMPTS, POISON};
 use super::*;
 use crate::RaftGroupError;
+use std::sync::atomic::Ordering;
 
 #[test]
 fn committed_commands_survive_kills_and_power_cuts() {
@@ -46,4 +47,20 @@ fn after_a_panic_of_the_state_machine_the_replica_is_restarted() {
     assert!(matches!(result, Err(RaftGroupError::Unknown(_))), "{result:?}");
     assert_eq!(cluster.propose(2), 2);
     assert_eq!(cluster.settle(), [1, POISON, 2]);
+    cluster.wait_until("the replica has recovered", || group.failure().is_none());
+}
+
+#[test]
+fn a_replica_that_cannot_apply_a_command_stays_failed_over_its_restarts() {
+    let mut cluster = TestCluster::new(1, 10, None);
+    cluster.bootstrap();
+    cluster.propose(1);
+    let group = cluster.nodes[0].group();
+    assert_eq!(group.failure(), None);
+    cluster.clients.block_on(group.propose(FATAL.to_le_bytes().to_vec(), TIMEOUT)).unwrap_err();
+    cluster.wait_until("the replica has failed", || group.failure().is_some());
+    cluster.wait_until("the replica has restarted three times", || {
+        assert!(group.failure().is_some());
+        FATAL_ATTEMPTS.load(Ordering::SeqCst) > 3
+    });
 }

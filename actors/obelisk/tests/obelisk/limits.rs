@@ -1,10 +1,15 @@
 //! Untrusted bytes, limits, and the state that actors report.
 
-use crate::fixture::Fixture;
+use crate::directory::create_log;
+use crate::fixture::{Fixture, node_start};
 use pyralog_cluster::LinkService;
+use pyralog_directory::{DirectoryCommand, FeatureLevel};
 use pyralog_env::WallMillis;
 use pyralog_env::sim::SimClock;
-use pyralog_model::{CounterMode, CounterNumber, ErrorCode, ProducerId, StoreId};
+use pyralog_model::{
+    COLUMNS_MAX, ColumnKind, CounterMode, CounterNumber, ErrorCode, LogNumber, ProducerId, Schema,
+    SchemaColumn, StoreId,
+};
 use pyralog_obelisk::{ClientService, ObeliskHandle, ObeliskLimits};
 use pyralog_pharaoh::{
     ObeliskRequest, ObeliskResponse, ObeliskService, decode_result, encode_request,
@@ -99,5 +104,83 @@ async fn every_actor_reports_its_state() {
         let path = format!("pyralog/obelisk/{path}");
         assert_eq!(running.detail(&path, name).await, value, "{path} {name}");
     }
+    running.stop().await;
+}
+
+/// Gives the first log a schema whose names have this length in bytes.
+fn alter_schema(columns: usize, name_bytes: usize) -> ObeliskRequest {
+    let column =
+        |number| SchemaColumn { name: format!("{number:q<name_bytes$}"), kind: ColumnKind::Text };
+    let schema = Schema { version: 1, columns: (0..columns).map(column).collect() };
+    ObeliskRequest::Propose(DirectoryCommand::AlterSchema { number: LogNumber(1), schema })
+}
+
+fn fixture_with_both_roles(seed: u64) -> Fixture {
+    let mut fixture = Fixture::new(seed);
+    fixture.start.roles.pyramid = true;
+    fixture.start.advertised.insert(FeatureLevel::KEY.to_owned(), FeatureLevel::LATEST.to_string());
+    fixture
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_that_an_obelisk_could_not_decode_does_not_enter_the_raft_log() {
+    let running = fixture_with_both_roles(4).start_with_lane().await;
+    let start_with_address = |bytes| {
+        let mut start = node_start("p", 9, &[], 1);
+        start.advertised.insert("http".to_owned(), "h".repeat(bytes));
+        ObeliskRequest::StartNode(start)
+    };
+    for (request, code) in [
+        (alter_schema(600, 120), ErrorCode::NotSupported),
+        (alter_schema(0, 1), ErrorCode::SchemaInvalid),
+        (start_with_address(70_000), ErrorCode::NotSupported),
+        (start_with_address(400_000), ErrorCode::RequestInvalid),
+    ] {
+        running.expect_error(running.call(request).await, code);
+    }
+    let log_bytes = running.detail("pyralog/obelisk/replica", "log_bytes").await;
+    assert!(log_bytes < 10_000, "{log_bytes} bytes");
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_largest_schema_is_committed_and_survives_a_restart() {
+    let mut fixture = fixture_with_both_roles(5);
+    let running = fixture.start().await;
+    let service = ClientService::new(running.handle.clone());
+    let raise = DirectoryCommand::RaiseLevel { level: FeatureLevel::LONG_COMMANDS };
+    for request in [
+        ObeliskRequest::Propose(raise),
+        ObeliskRequest::Propose(create_log("survey")),
+        alter_schema(COLUMNS_MAX, 255),
+    ] {
+        decode_result(&service.call(encode_request(&request)).await).unwrap();
+    }
+    running.stop().await;
+    let running = fixture.start().await;
+    let schema = running.directory().log_by_number(LogNumber(1)).unwrap().schema.clone();
+    assert_eq!(schema.unwrap().columns.len(), COLUMNS_MAX);
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_directory_refuses_additions_until_a_log_is_deleted() {
+    let mut fixture = fixture_with_both_roles(6);
+    fixture.limits.directory_bytes_max = 20_000;
+    let create = |name| ObeliskRequest::Propose(create_log(name));
+    let mut running = fixture.start().await;
+    running.call(create("a")).await.unwrap();
+    running.call(alter_schema(200, 100)).await.unwrap();
+    for _ in ["before a restart", "after it"] {
+        let message =
+            running.expect_error(running.call(create("b")).await, ErrorCode::RequestInvalid);
+        assert!(message.contains("the cluster directory is full"), "{message}");
+        running.stop().await;
+        running = fixture.start().await;
+    }
+    running.expect_error(running.call(create("b")).await, ErrorCode::RequestInvalid);
+    let delete = DirectoryCommand::DeleteLog { number: LogNumber(1) };
+    running.call(ObeliskRequest::Propose(delete)).await.unwrap();
+    running.call(create("b")).await.unwrap();
     running.stop().await;
 }

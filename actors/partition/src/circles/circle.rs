@@ -127,7 +127,7 @@ impl Circle {
     /// Why it is not known to be applied, or was refused.
     pub(super) async fn propose(&self, command: &TableCommand) -> Result<(), String> {
         let bytes = command.encode();
-        let answer = match self.group.propose(bytes.clone(), PROPOSAL_TIMEOUT).await {
+        let answer = match self.propose_here(bytes.clone()).await {
             Err(RaftGroupError::NotLeader { leader: Some(leader) })
                 if leader.store != self.store =>
             {
@@ -153,12 +153,16 @@ impl Circle {
 
     /// Answers a proposal of another node.
     pub(super) async fn receive_proposal(&self, request: ProposeRequest) -> ProposeResponse {
-        // A committed command that cannot be decoded stops the circle.
-        if TableCommand::decode(&request.0).is_err() {
-            return ProposeResponse::NotCommitted;
-        }
-        let answer = self.group.propose(request.0, PROPOSAL_TIMEOUT).await;
+        let answer = self.propose_here(request.0).await;
         answer.map_or(ProposeResponse::NotCommitted, ProposeResponse::Committed)
+    }
+
+    /// Every command enters the Raft log here. A committed command that cannot be decoded would stop
+    /// the circle.
+    async fn propose_here(&self, command: Vec<u8>) -> Result<Vec<u8>, RaftGroupError> {
+        TableCommand::decode(&command)
+            .map_err(|error| RaftGroupError::NotDone(error.to_string()))?;
+        self.group.propose(command, PROPOSAL_TIMEOUT).await
     }
 }
 
@@ -169,4 +173,32 @@ pub(super) fn leader_of(state: &RaftGroupState) -> Option<StoreId> {
 
 pub(super) fn member(store: StoreId) -> RaftMember {
     RaftMember { store, name: String::new(), endpoint: String::new() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pyralog_cluster::{Cookie, LinkIdentity, LinkSettings, Links};
+    use pyralog_directory::Roles;
+    use pyralog_env::{Clock, RealClock, RealEntropy};
+    use pyralog_model::{BootNumber, LeaderEpoch, PartitionId};
+    use pyralog_pharaoh::DirectoryHub;
+    use std::sync::Arc;
+
+    #[tokio::test]
+    async fn a_command_that_cannot_be_decoded_is_refused_before_it_reaches_raft() {
+        let (store, clock) = (StoreId(1), Arc::new(RealClock::new()));
+        let (boot, roles, now) = (BootNumber(1), Roles::BOTH, clock.monotonic());
+        let links = Links::new(LinkSettings {
+            identity: LinkIdentity { cluster: None, node: None, store, boot, roles },
+            cookie: Cookie::from_bytes([1; 32]),
+            clock,
+            entropy: Arc::new(RealEntropy),
+        });
+        let links = StoreLinks::new(links, DirectoryHub::not_serving());
+        let circle = Circle::new(&[store, StoreId(2)], store, links, now);
+        let partitions = vec![(PartitionId::new(1, 1), LeaderEpoch(1)); 30_000];
+        let error = circle.propose(&TableCommand::SealPartitions { partitions }).await.unwrap_err();
+        assert!(error.contains("the limit is 65536"), "{error}");
+    }
 }

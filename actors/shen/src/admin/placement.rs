@@ -9,7 +9,8 @@ use pyralog_model::{ApiError, ErrorCode, NodeNumber};
 use pyralog_planner::PlacementRequest;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The bytes of a command with the nodes of its partitions. The directory accepts 64 KiB.
+/// The bytes of a command with the nodes of its partitions. More than 64 KiB would need a
+/// higher feature level.
 pub(super) const COMMAND_BYTES_MAX: usize = 60 << 10;
 
 /// Partitions that need nodes.
@@ -57,11 +58,9 @@ pub(super) fn place(
                 nodes: up.into_iter().chain(down).collect(),
                 partitions_max,
             };
-            load.assign(
-                directory,
-                request,
-                COMMAND_BYTES_MAX.saturating_sub(encoded_bytes(&command)),
-            )?
+            // A long command needs the higher level anyway, and that level has room for the nodes.
+            let used_bytes = if command.is_long() { 0 } else { encoded_bytes(&command) };
+            load.assign(directory, request, COMMAND_BYTES_MAX.saturating_sub(used_bytes))?
         }
     };
     let is_alone = directory.pyramids().nth(1).is_none();

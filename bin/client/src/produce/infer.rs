@@ -10,6 +10,8 @@ use pyralog_model::{ColumnKind, Schema, SchemaColumn};
 use pyralog_text::failure::{Failure, FailureStatus};
 use std::collections::BTreeSet;
 
+/// The longest schema in bytes, as a string of JSON. The request that creates a log can have 256 KiB.
+const SCHEMA_BYTES_MAX: usize = 260_000;
 /// A schema is inferred from at most this many rows …
 pub const SAMPLE_ROWS: usize = 1_000;
 /// … and this many bytes.
@@ -189,12 +191,20 @@ pub fn schema(columns: Vec<(&str, &ColumnSamples)>) -> Result<InferredSchema, In
             found.push(SchemaColumn { name, kind: samples.kind() });
         }
     }
-    let schema = Schema::new(found).map_err(|error| {
-        InputError::Fatal(Failure::new(
-            FailureStatus::Usage,
-            format!("no schema can be inferred: {error}; give one with --schema"),
-        ))
-    })?;
+    let refusal = |cause: String| {
+        let message = format!(
+            "no schema can be inferred: {cause}; give one with --schema, or other names with --columns"
+        );
+        InputError::Fatal(Failure::new(FailureStatus::Usage, message))
+    };
+    let schema = Schema::new(found).map_err(|error| refusal(error.to_string()))?;
+    let bytes = serde_json::Value::from(schema.to_string()).to_string().len();
+    if bytes > SCHEMA_BYTES_MAX {
+        let columns = schema.columns.len();
+        return Err(refusal(format!(
+            "the names and types of the {columns} columns take {bytes} bytes, and the limit is {SCHEMA_BYTES_MAX}"
+        )));
+    }
     Ok(InferredSchema { schema, notes })
 }
 

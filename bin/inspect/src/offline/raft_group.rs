@@ -124,6 +124,14 @@ impl EntryReplay {
     fn command(&mut self, index: u64, command: &[u8], skipped: Option<EntryState>) {
         let proposal = match ClusterCommand::decode(command) {
             Ok(proposal) => proposal,
+            Err(error) if let Some(reason) = error.rejection() => {
+                let rejected = EntryState::Rejected(reason.to_string());
+                return self.step(
+                    index,
+                    "an invalid command".to_owned(),
+                    skipped.or(Some(rejected)),
+                );
+            }
             Err(error) => {
                 let expected = format!("a proposal in entry {index}");
                 self.damage.push(Corruption::new(0..0, expected, error.to_string()));

@@ -136,7 +136,7 @@ fn invalid_encodings_are_rejected() {
     assert_eq!(ClusterState::restore(&[2]), Err(newer));
     assert_eq!(ClusterCommand::decode(&[1, 1, 2, 0x80, 0, 1]), Err(DecodeError::NotCanonical));
     assert_eq!(ClusterCommand::decode(&[1, 1, 2, 0, 1, 0]), Err(DecodeError::NotCanonical));
-    let (have, most) = (65_538, 65_537);
+    let (have, most) = (393_218, 393_217);
     assert_eq!(ClusterCommand::decode(&vec![1; have]), Err(DecodeError::TooLong { have, most }));
 }
 

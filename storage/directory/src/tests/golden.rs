@@ -137,10 +137,10 @@ fn invalid_encodings_are_rejected() {
         assert_eq!(old, Err(DecodeError::Version { found: found.into(), known: 15 }));
     }
     assert!(matches!(DirectoryCommand::decode(&good[..2]), Err(DecodeError::Malformed(_))));
-    let long = vec![1; 65_537];
+    let long = vec![1; 393_217];
     assert_eq!(
         DirectoryCommand::decode(&long),
-        Err(DecodeError::TooLong { have: 65_537, most: 65_536 })
+        Err(DecodeError::TooLong { have: 393_217, most: 393_216 })
     );
 }
 

@@ -1,6 +1,8 @@
 //! Tests of appending columns and partitions.
 
+use super::levels::{raise, upgrade};
 use super::*;
+use crate::FeatureLevel;
 use pyralog_model::{COLUMNS_MAX, ColumnKind, ErrorCode, SchemaColumn, SchemaError};
 
 fn columns_of(directory: &Directory, number: u64) -> (u32, String) {
@@ -69,17 +71,29 @@ fn invalid_schemas_are_rejected_in_bytes_and_in_commands() {
         Err(DecodeError::Schema(expect.clone()))
     );
     assert_eq!(refused(&directory, command), DirectoryError::Schema(expect));
-    // Each column is valid, but together they are too long for a command.
-    let name_of = |n: usize| column(&format!("{}{n}", "x".repeat(200)));
-    let wide = Schema { version: 1, columns: (0..COLUMNS_MAX).map(name_of).collect() };
-    wide.validate().unwrap();
-    let error = refused(&directory, typed(wide.clone()));
-    assert!(matches!(error, DirectoryError::SchemaBytes { most: 65_536, .. }), "{error:?}");
-    let mut directory = directory;
-    apply(&mut directory, &create("b", 1, 1)).unwrap();
-    let error =
-        refused(&directory, DirectoryCommand::AlterSchema { number: LogNumber(1), schema: wide });
-    assert!(matches!(error, DirectoryError::SchemaBytes { .. }), "{error:?}");
+}
+
+#[test]
+fn the_largest_schema_needs_the_level_of_long_commands() {
+    let column = |number: usize| SchemaColumn {
+        name: format!("{number:q<255}"),
+        kind: ColumnKind::Decimal { precision: 38, scale: 2 },
+    };
+    let schema = Schema::new((0..COLUMNS_MAX).map(column).collect()).unwrap();
+    let command = DirectoryCommand::AlterSchema { number: LogNumber(1), schema };
+    let mut directory = cluster(0);
+    for command in [upgrade(1, 8), raise(7), create("a", 1, 1)] {
+        apply(&mut directory, &command).unwrap();
+    }
+    let too_low = DirectoryError::LevelTooLow { needed: FeatureLevel(8), current: FeatureLevel(7) };
+    assert_eq!(refused(&directory, command.clone()), too_low);
+
+    apply(&mut directory, &raise(8)).unwrap();
+    let before = directory.snapshot().len();
+    apply(&mut directory, &command).unwrap();
+    assert!(directory.snapshot().len() - before <= command.growth_bytes());
+    assert_eq!(DirectoryCommand::decode(&command.encode()), Ok(command));
+    assert_eq!(Directory::restore(&directory.snapshot()), Ok(directory));
 }
 
 #[test]

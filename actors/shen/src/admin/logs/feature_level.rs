@@ -16,8 +16,9 @@ impl Administration {
     /// Raises the level if the command needs that.
     ///
     /// # Errors
-    /// `not-supported` names a node that prevents it.
+    /// `not-supported` names a node that prevents it. `request-invalid` if no level is enough.
     pub(super) async fn raise_level_for(&self, command: &DirectoryCommand) -> Result<(), ApiError> {
+        command.check_length()?;
         let level = command.required_level();
         if level <= self.view.hub.directory().level() {
             return Ok(());
@@ -152,6 +153,7 @@ pub(in crate::admin) fn apply_on_trial(
 /// Adds the feature to the reason why the level cannot be raised.
 fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
     let feature = match command {
+        _ if command.is_long() => "a schema or another change of more than 64 KiB",
         DirectoryCommand::CancelMoves { .. } => "cancelling a move",
         DirectoryCommand::Backup(_) => "the bucket",
         DirectoryCommand::Mirror(_) => "a mirror",

@@ -209,6 +209,19 @@ fn sampled_rows_are_still_returned_as_records() {
 }
 
 #[test]
+fn a_schema_that_is_too_long_for_a_request_is_refused_with_the_next_step() {
+    let infer = |name_bytes: usize| {
+        let names: Vec<_> = (0..1_000).map(|number| format!("{number:q<name_bytes$}")).collect();
+        let text = format!("{}\n{}\n", names.join(","), ["1"; 1_000].join(","));
+        let input = BufReader::new(text.as_bytes());
+        CsvRecords::open(input, CsvOptions::default(), 1 << 20).unwrap().infer_schema(false)
+    };
+    assert_eq!(infer(240).unwrap().unwrap().schema.columns.len(), 1_000);
+    let Err(InputError::Fatal(failure)) = infer(255) else { panic!("it is not refused") };
+    assert!(failure.message().contains("the limit is 260000; give one"), "{failure}");
+}
+
+#[test]
 fn a_schema_is_inferred_from_the_first_rows_or_from_all() {
     let text = format!("n,zip\n{}12.5,02134\n", "5,10999\n".repeat(1_000));
     let mut records = open(&text, CsvOptions::default());
