@@ -4,7 +4,7 @@
 
 use super::file::RealFile;
 use crate::{Disk, DiskEntry, DiskFile};
-use rustix::fs::{AtFlags, OFlags, StatxFlags, statx};
+use rustix::fs::{AtFlags, StatxFlags, statx};
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -45,8 +45,7 @@ impl Disk for RealDisk {
     }
 
     fn open_durable(&self, path: &Path) -> io::Result<Option<Arc<dyn DiskFile>>> {
-        let flags = OFlags::DIRECT | OFlags::DSYNC;
-        match RealDisk::options().custom_flags(flags.bits() as i32).open(path) {
+        match open_with_durable_writes(path, libc::O_DIRECT) {
             Ok(file) if aligns(&file) => Ok(Some(Arc::new(RealFile::new(file)))),
             Ok(_) => Ok(None),
             // Error of file systems without direct I/O: some FUSE and network file systems, and
@@ -105,6 +104,11 @@ impl Disk for RealDisk {
     }
 }
 
+/// rustix defines `OFlags::DSYNC` as `O_SYNC`, with which each write also commits the journal of the file system.
+fn open_with_durable_writes(path: &Path, more_flags: i32) -> io::Result<File> {
+    RealDisk::options().custom_flags(libc::O_DSYNC | more_flags).open(path)
+}
+
 /// A file system without a fixed number of inodes reports a total of 0.
 fn lacks_inodes(total: u64, free: u64) -> bool {
     total > 0 && free < FREE_INODES_MIN
@@ -137,6 +141,15 @@ mod tests {
     fn only_a_disk_with_a_number_of_inodes_can_lack_them() {
         let lacks = [(128, 31), (128, 32), (0, 0)].map(|(total, free)| lacks_inodes(total, free));
         assert_eq!(lacks, [true, false, false]);
+    }
+
+    #[test]
+    fn a_durable_write_syncs_its_data_and_no_other_metadata() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let durable = open_with_durable_writes(file.path(), 0).unwrap();
+        let flags = rustix::fs::fcntl_getfl(&durable).unwrap().bits() as i32;
+        // `O_SYNC` is `O_DSYNC` and one more bit.
+        assert_eq!(flags & libc::O_SYNC, libc::O_DSYNC);
     }
 
     #[test]
