@@ -1,6 +1,9 @@
 //! Runs the `pyralog` binary.
 
+use crate::launcher::{self, ChildProcess};
 use std::ffi::OsStr;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
@@ -48,7 +51,8 @@ impl From<Output> for FinishedCommand {
 
 /// A command of the binary, without `PYRALOG_…` variables of this environment. A planted bug stays.
 pub fn command<S: AsRef<OsStr>>(arguments: impl IntoIterator<Item = S>) -> Command {
-    let mut command = Command::new(path());
+    let mut command =
+        Command::new(if launcher::is_simulated() { "pyralog".into() } else { path() });
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("PYRALOG_") && name != "PYRALOG_BUG" {
             command.env_remove(name);
@@ -74,5 +78,50 @@ pub fn launched(launcher: &[String], command: Command) -> Command {
 
 /// Runs the binary until it exits.
 pub fn run<S: AsRef<OsStr>>(arguments: impl IntoIterator<Item = S>) -> FinishedCommand {
-    command(arguments).output().expect("the binary can be run").into()
+    RunningCommand::start(command(arguments), b"").finish()
+}
+
+/// A command whose output goes to files. Dropping it kills its process.
+#[derive(Debug)]
+pub struct RunningCommand {
+    /// Its process.
+    pub process: ChildProcess,
+    outputs: [File; 2],
+}
+
+impl RunningCommand {
+    /// `input` is all of its standard input.
+    pub fn start(command: Command, input: &[u8]) -> RunningCommand {
+        let file = || tempfile::tempfile().expect("a temporary file");
+        let (stdin, outputs) = (file(), [file(), file()]);
+        stdin.write_all_at(input, 0).expect("the file is writable");
+        let [stdout, stderr] =
+            outputs.each_ref().map(|file| file.try_clone().expect("a descriptor"));
+        let process = ChildProcess::spawn(command, [stdin, stdout, stderr]);
+        RunningCommand { process: process.expect("the binary can be run"), outputs }
+    }
+
+    /// Its standard output so far.
+    pub fn stdout(&self) -> String {
+        String::from_utf8_lossy(&content(&self.outputs[0])).into_owned()
+    }
+
+    /// Waits for its end.
+    pub fn finish(mut self) -> FinishedCommand {
+        let status = self.process.wait().expect("the process is a child");
+        let [stdout, stderr] = self.outputs.each_ref().map(content);
+        Output { status, stdout, stderr }.into()
+    }
+}
+
+impl Drop for RunningCommand {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+    }
+}
+
+fn content(file: &File) -> Vec<u8> {
+    let mut bytes = vec![0; file.metadata().expect("the file is open").len() as usize];
+    file.read_exact_at(&mut bytes, 0).expect("the file is readable");
+    bytes
 }

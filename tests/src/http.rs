@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A response.
 #[derive(Debug, Clone)]
@@ -71,7 +71,8 @@ pub fn request(
     exchange(address, method, path, "", body)
 }
 
-fn exchange(
+/// Like `request`. Each line of `headers` ends with CRLF.
+pub fn exchange(
     address: SocketAddr,
     method: &str,
     path: &str,

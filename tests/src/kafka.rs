@@ -246,15 +246,20 @@ impl KafkaClient {
         partition: i32,
         batch: Vec<u8>,
     ) -> Result<()> {
-        let data =
-            PartitionProduceData::default().with_index(partition).with_records(Some(batch.into()));
-        let topic =
-            TopicProduceData::default().with_name(topic(name)).with_partition_data(vec![data]);
-        let request = ProduceRequest::default()
-            .with_acks(acks)
-            .with_timeout_ms(30_000)
-            .with_topic_data(vec![topic]);
-        self.send(PRODUCE, &request)
+        self.send(PRODUCE, &produce_request(name, partition, batch).with_acks(acks))
+    }
+
+    /// Like `produce`, for a producer that may have a transactional id.
+    pub fn produce_in(
+        &mut self,
+        transactional_id: Option<&str>,
+        name: &str,
+        partition: i32,
+        batch: Vec<u8>,
+    ) -> Result<ProduceResult> {
+        let id = transactional_id.map(|id| StrBytes::from_string(id.to_owned()).into());
+        self.send(PRODUCE, &produce_request(name, partition, batch).with_transactional_id(id))?;
+        self.receive_produced()
     }
 
     /// Reads the response to the oldest batch in flight.
@@ -350,6 +355,13 @@ impl KafkaClient {
     }
 }
 
+fn produce_request(name: &str, partition: i32, batch: Vec<u8>) -> ProduceRequest {
+    let data =
+        PartitionProduceData::default().with_index(partition).with_records(Some(batch.into()));
+    let topic = TopicProduceData::default().with_name(topic(name)).with_partition_data(vec![data]);
+    ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![topic])
+}
+
 /// The addresses of brokers by their node numbers.
 fn addresses(brokers: &[MetadataResponseBroker]) -> Result<BTreeMap<i32, SocketAddr>> {
     let address = |broker: &MetadataResponseBroker| {
@@ -359,6 +371,7 @@ fn addresses(brokers: &[MetadataResponseBroker]) -> Result<BTreeMap<i32, SocketA
     brokers.iter().map(address).collect()
 }
 
-fn topic(name: &str) -> TopicName {
+/// The name of a topic in a request.
+pub fn topic(name: &str) -> TopicName {
     TopicName(StrBytes::from_string(name.to_owned()))
 }

@@ -1,10 +1,10 @@
-//! Tests of whole nodes: real processes, real sockets, real disks.
+//! The harness for tests of whole nodes.
 //!
-//! This library is the harness. It shares no code with the product: it runs the `pyralog` binary,
-//! communicates over sockets, and decodes all responses itself.
+//! It shares no code with the product: it runs the `pyralog` program, communicates over sockets, and
+//! decodes all responses itself. Its processes are real, unless `tests/simulated` replaces them.
 //!
-//! - [`binary`], [`node`], [`ports`], [`wait`]: start and stop processes.
-//! - [`kafka`], [`batch`], [`http`], [`kcat`]: clients.
+//! - [`binary`], [`launcher`], [`node`], [`ports`], [`wait`]: start and stop processes.
+//! - [`kafka`], [`batch`], [`http`], [`postgres`], [`kcat`]: clients.
 //! - [`load`], [`idempotent`], [`checker`], [`rng`]: producers that run during faults, and the
 //!   check of their records. [`broker_search`]: how clients find their broker in a cluster.
 //! - [`tiers`], [`issued`], [`counters`]: an Obelisk and a Pyramid, and clients of ids and
@@ -47,11 +47,13 @@ pub mod journal;
 pub mod kafka;
 pub mod kcat;
 pub mod kept_logs;
+pub mod launcher;
 pub mod load;
 pub mod mutation;
 pub mod network;
 pub mod node;
 pub mod ports;
+pub mod postgres;
 pub mod process;
 pub mod programs;
 pub mod pyramids;

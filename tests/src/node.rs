@@ -3,13 +3,14 @@
 //! Its output goes to files, so a full pipe cannot block it, and a failed test can print the end
 //! of the log.
 
+use crate::launcher::{self, ChildProcess};
 use crate::{binary, http, ports, wait};
-use anyhow::{Context, Result, anyhow, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use anyhow::{Result, anyhow, bail, ensure};
+use rustix::process::Signal;
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 /// The time limit for a start on a busy machine.
@@ -185,8 +186,8 @@ impl NodePlan {
         command.args(&self.arguments);
         let mut command = binary::launched(&self.launcher, command);
         command.envs(self.environment.iter().cloned());
-        command.stdout(File::create(&stdout)?).stderr(File::create(&stderr)?);
-        let child = command.spawn().context("cannot start pyralog")?;
+        let streams = [File::open("/dev/null")?, File::create(&stdout)?, File::create(&stderr)?];
+        let child = ChildProcess::spawn(command, streams)?;
         Ok(ServerProcess { plan: self.clone(), child, stdout, stderr })
     }
 
@@ -227,7 +228,7 @@ impl NodePlan {
 pub struct ServerProcess {
     /// The plan that started it.
     pub plan: NodePlan,
-    child: Child,
+    child: ChildProcess,
     stdout: PathBuf,
     stderr: PathBuf,
 }
@@ -255,9 +256,7 @@ impl ServerProcess {
 
     /// Sends SIGKILL and waits for the end of the process.
     pub fn kill(mut self) -> Result<()> {
-        self.child.kill()?;
-        self.child.wait()?;
-        Ok(())
+        self.child.kill()
     }
 
     /// Sends SIGTERM.
@@ -272,14 +271,15 @@ impl ServerProcess {
 
     /// Sends a signal.
     pub fn signal(&self, signal: Signal) -> Result<()> {
-        let id =
-            i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).context("a process id")?;
-        Ok(kill_process(id, signal)?)
+        self.child.signal(signal)
     }
 
     /// Sends SIGSTOP and waits until no thread runs. A thread may still wait for the disk.
     pub fn halt(&self) -> Result<()> {
         self.signal(Signal::STOP)?;
+        if launcher::is_simulated() {
+            return Ok(());
+        }
         let tasks = format!("/proc/{}/task", self.child.id());
         let is_halted = || {
             fs::read_dir(&tasks).into_iter().flatten().flatten().all(|task| {
@@ -295,9 +295,7 @@ impl ServerProcess {
     /// Waits for the end of the process.
     pub fn wait_end(&mut self, timeout: Duration) -> Result<ExitStatus> {
         let ended = wait::until(timeout, || self.child.try_wait().transpose());
-        ended
-            .ok_or_else(|| anyhow!("pyralog has not ended after {timeout:?}\n{}", self.tail()))?
-            .map_err(Into::into)
+        ended.ok_or_else(|| anyhow!("pyralog has not ended after {timeout:?}\n{}", self.tail()))?
     }
 
     /// Sends SIGTERM. The process must exit successfully.
@@ -348,7 +346,6 @@ impl ServerProcess {
 impl Drop for ServerProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
-        let _ = self.child.wait();
         // The folder of the node may be gone already.
         let _ = crate::kept_logs::keep(&self.stderr);
         if std::thread::panicking() {

@@ -36,6 +36,10 @@ pub fn free() -> u16 {
 /// A reservation is an abstract Unix socket. Only one process can bind its name, and the kernel
 /// releases the name when that process ends.
 fn reserve_block() -> Range<u16> {
+    if crate::launcher::is_simulated() {
+        // A simulation has all ports to itself.
+        return FIRST..FIRST + BLOCKS * BLOCK_PORTS;
+    }
     // Consecutive tests start at different blocks, in case a node outlives its test.
     let start = (std::process::id() % u32::from(BLOCKS)) as u16;
     for block in (start..BLOCKS).chain(0..start) {

@@ -6,7 +6,7 @@ use crate::command::dev::DevCommand;
 use crate::local_cluster::{self, LocalClusterOptions};
 use crate::node_flags::NodeFlags;
 use crate::telemetry::LogFormat;
-use crate::{bench, command, run, telemetry};
+use crate::{Simulation, bench, command, run, telemetry};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
 use pyralog_client::actors::ActorsArguments;
@@ -44,6 +44,7 @@ use pyralog_text::output;
 use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 /// Pyralog: a Kafka-compatible log database that syncs records to disk before it acknowledges
 /// them.
@@ -233,6 +234,11 @@ pub enum CliCommand {
 
 /// Runs the program and returns its exit code.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
+    main_in(None, arguments.into_iter().collect())
+}
+
+/// Like [`main`], on a simulated machine if there is one.
+pub fn main_in(simulation: Option<Arc<dyn Simulation>>, arguments: Vec<OsString>) -> ExitCode {
     let cli = match Cli::try_parse_from(arguments) {
         Ok(cli) => cli,
         Err(mut error) => {
@@ -243,7 +249,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
         }
     };
     let (format, outcome) = match start_logging(&cli) {
-        Ok(format) => (format, dispatch(cli)),
+        Ok(format) => (format, dispatch(cli, simulation)),
         Err(failure) => (LogFormat::Text, Err(failure)),
     };
     let Err(failure) = outcome else { return ExitCode::SUCCESS };
@@ -303,17 +309,21 @@ fn missing_command() -> Failure {
         .help("run `pyralog dev` to try things out, or give --role, --config or --data-dir to start a node")
 }
 
-fn dispatch(cli: Cli) -> Result<(), Failure> {
+fn dispatch(cli: Cli, simulation: Option<Arc<dyn Simulation>>) -> Result<(), Failure> {
     let Cli { node, command } = cli;
     let Some(command) = command else {
-        return if node.selects_node() { run::node(node) } else { Err(missing_command()) };
+        return if node.selects_node() {
+            run::node(node, simulation)
+        } else {
+            Err(missing_command())
+        };
     };
     match command {
         CliCommand::Dev { node: more, random_ports, demo, mirror, nodes, command } => {
             let flags = node.merge(more);
             match (command, nodes) {
                 (Some(command), _) => command::dev::run(command, flags.data_dir.as_deref()),
-                (None, None) => run::dev(flags, random_ports, demo, mirror.as_deref()),
+                (None, None) => run::dev(flags, random_ports, demo, mirror.as_deref(), simulation),
                 (None, Some(_)) if flags.secure || flags.host.is_some() => {
                     let message = "`dev --nodes` runs on loopback, without logins";
                     Err(Failure::new(FailureStatus::Usage, message)

@@ -3,7 +3,7 @@
 use crate::config::NodeSettings;
 use pyralog_datadir::{DataDirectory, DiskRequest, ExpectedIdentity};
 use pyralog_directory::FeatureLevel;
-use pyralog_env::{Disk, RealDisk, RealEntropy, ReserveDisk};
+use pyralog_env::{Disk, RealEntropy, ReserveDisk};
 use pyralog_log::has_records;
 use pyralog_partition::LostReplicas;
 use pyralog_text::failure::{Failure, FailureStatus};
@@ -20,13 +20,14 @@ pub struct LostDisks {
 
 /// Also returns the disk through which the node must use its files.
 pub fn open_data_directory(
+    disk: Arc<dyn Disk>,
     settings: &NodeSettings,
     lost: &LostDisks,
     is_restored: bool,
 ) -> Result<(DataDirectory, Arc<dyn Disk>), Failure> {
     let disks = disk_request(settings, lost)?.map(|it| DiskRequest { is_restored, ..it });
     let further = disks.as_ref().map_or(&[][..], |request| &request.folders);
-    let disk = ReserveDisk::new(Arc::new(RealDisk), &settings.data_dir, further, has_records);
+    let disk = ReserveDisk::new(disk, &settings.data_dir, further, has_records);
     disk.make_room_for_start();
     let disk: Arc<dyn Disk> = Arc::new(disk);
     // If there are several Obelisks, their first leader creates the cluster.

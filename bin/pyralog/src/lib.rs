@@ -7,6 +7,7 @@
 // The modules of the node:
 // - `config`: settings and their origins.
 // - `cookie`: the secret of the cluster.
+// - `simulation`: what tests replace.
 // - `listeners`, `node`, `embedding`: a node from startup to shutdown, and its API.
 //
 // The modules of the command line:
@@ -28,6 +29,7 @@ mod dev_mirror;
 mod embedding;
 mod listeners;
 mod node;
+mod simulation;
 
 #[cfg(feature = "cli")]
 mod bench;
@@ -80,6 +82,12 @@ pub use ractor;
 
 #[cfg(feature = "cli")]
 pub use cli::main;
+// The simulated cluster runs the program with these.
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub use cli::main_in;
+#[doc(hidden)]
+pub use simulation::Simulation;
 // The tests compare these tables with the documentation and with a running node.
 #[doc(hidden)]
 pub use config::{ConfigSection, KEYS};

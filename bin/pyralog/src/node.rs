@@ -1,6 +1,7 @@
 //! Starts a node from its settings and sockets, monitors it, and shuts it down. Only this file
 //! depends on the arguments of `supervisors/trees`.
 
+use crate::Simulation;
 use crate::config::{NodeSettings, PyramidSettings};
 use crate::credentials::NodeCredentials;
 use crate::listeners::Listeners;
@@ -25,7 +26,9 @@ use pyralog_pharaoh::{NodeMembership, NodeStart};
 use pyralog_query::{ColumnFileSettings, ConfigRow, QuerySettings};
 use pyralog_shen::ShenSettings;
 use pyralog_text::failure::{Failure, FailureStatus};
-use pyralog_trees::{LocalObeliskSettings, NodeArguments, NodeTree, PyramidArguments, start_node};
+use pyralog_trees::{
+    LocalObeliskSettings, NodeArguments, NodeInternals, NodeTree, PyramidArguments, start_node_with,
+};
 use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -76,6 +79,7 @@ pub struct NodeStartOptions<'a> {
     pub readiness: watch::Receiver<Readiness>,
     /// Allow fault injection.
     pub debug_faults: bool,
+    pub simulation: Option<Arc<dyn Simulation>>,
 }
 
 /// Why a node has stopped without a signal.
@@ -109,9 +113,13 @@ impl RunningNode {
         }
         let tier =
             options.settings.pyramid.as_ref().map_or(Ok(None), |pyramid| pyramid.tier.open())?;
-        let arguments = node_arguments(&options, tier);
+        let (mut arguments, mut internals) =
+            (node_arguments(&options, tier), NodeInternals::default());
+        if let Some(simulation) = &options.simulation {
+            simulation.adjust(&mut arguments, &mut internals);
+        }
         let start = arguments.registration.clone();
-        let tree = start_node(arguments).await.map_err(|error| {
+        let tree = start_node_with(arguments, internals).await.map_err(|error| {
             Failure::failed(format!("cannot start the node: {error}"))
                 .help(format!("the data directory is {}", options.data_directory.path().display()))
         })?;
@@ -321,7 +329,7 @@ fn node_arguments(options: &NodeStartOptions<'_>, tier: Option<TierOptions>) -> 
     let node = data.node();
     let roles = settings.roles();
     let NodeCredentials { trust, access } = &options.credentials;
-    let links = Links::new(LinkSettings {
+    let links = LinkSettings {
         identity: LinkIdentity {
             cluster: node.cluster,
             node: node.number,
@@ -332,7 +340,15 @@ fn node_arguments(options: &NodeStartOptions<'_>, tier: Option<TierOptions>) -> 
         cookie: trust.cookie(),
         clock: Arc::clone(&options.clock),
         entropy: Arc::clone(&options.entropy),
-    });
+    };
+    let links = match &options.simulation {
+        Some(simulation) => {
+            Links::simulated(links, simulation.network(options.listeners.link_address()))
+        }
+        None => Links::new(links),
+    };
+    // A simulated network carries no TLS.
+    let links = links.with_tls(trust.clone(), access.is_secure && options.simulation.is_none());
     NodeArguments {
         disk: Arc::clone(&options.disk),
         clock: Arc::clone(&options.clock),
@@ -349,7 +365,7 @@ fn node_arguments(options: &NodeStartOptions<'_>, tier: Option<TierOptions>) -> 
             next: options.token,
             advertised: advertised_addresses(options),
         },
-        links: links.with_tls(trust.clone(), access.is_secure),
+        links,
         access: access.clone(),
         link_listener: Arc::clone(&options.listeners.link),
         pharaoh_endpoints: settings.pharaoh_endpoints.clone(),

@@ -2,15 +2,17 @@
 
 mod process;
 
+use crate::Simulation;
 use crate::config::NodeSettings;
 use crate::node_flags::NodeFlags;
 use process::{RunParameters, run_node};
 use pyralog_datadir::TemporaryDirectory;
 use pyralog_env::{RealDisk, RealEntropy};
 use pyralog_text::failure::{Failure, FailureStatus};
+use std::sync::Arc;
 
 /// Runs `pyralog` without a subcommand: a node with the configured data directory.
-pub fn node(flags: NodeFlags) -> Result<(), Failure> {
+pub fn node(flags: NodeFlags, simulation: Option<Arc<dyn Simulation>>) -> Result<(), Failure> {
     let (settings, config) = NodeSettings::load(&flags.config_layers(flags.dev_defaults))?;
     in_runtime(RunParameters {
         settings,
@@ -24,6 +26,7 @@ pub fn node(flags: NodeFlags) -> Result<(), Failure> {
         restored: flags.restored,
         lost_disks: flags.lost_disks(),
         end_with: flags.end_with,
+        simulation,
     })
 }
 
@@ -33,6 +36,7 @@ pub fn dev(
     random_ports: bool,
     demo: bool,
     mirror: Option<&str>,
+    simulation: Option<Arc<dyn Simulation>>,
 ) -> Result<(), Failure> {
     let roles = flags.roles();
     if !(roles.obelisk && roles.pyramid) {
@@ -77,6 +81,7 @@ pub fn dev(
         restored: flags.restored,
         lost_disks: flags.lost_disks(),
         end_with: flags.end_with,
+        simulation,
     };
     let outcome = in_runtime(parameters);
     // Keep the files for analysis if the store has failed.

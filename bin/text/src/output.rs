@@ -34,7 +34,7 @@ pub fn print_line(text: impl Display) -> Result<(), Failure> {
 
 /// Prints one number per line.
 pub fn print_numbers(numbers: impl Iterator<Item = impl Display>) -> Result<(), Failure> {
-    let mut out = BufWriter::new(io::stdout().lock());
+    let mut out = BufWriter::new(io::stdout());
     for number in numbers {
         writeln!(out, "{number}")?;
     }
@@ -58,7 +58,7 @@ pub fn print_json(value: &impl Serialize) -> Result<(), Failure> {
 /// Returns standard output for stored data. A terminal receives text with escaped control
 /// characters, all other readers the unchanged bytes.
 pub fn data_writer() -> Box<dyn Write> {
-    let out = io::stdout().lock();
+    let out = io::stdout();
     match out.is_terminal() {
         true => Box::new(PlainWriter { out, line: Vec::new() }),
         false => Box::new(out),

@@ -2,20 +2,35 @@
 //!
 //! A node has real threads and several tokio runtimes, so tokio's paused clock cannot drive it. This
 //! crate works below them. A program that links it gets other versions of the functions of the C
-//! library that wait, read the time, start threads and return random bytes.
+//! library that wait, read the time, start threads, return random bytes and use TCP.
 //!
-//! After [`start`], exactly one thread runs. When it waits, a seed chooses the next one. When all
+//! In the body of [`run_test`], exactly one thread runs. When it waits, a seed chooses the next one. When all
 //! threads wait, the clock moves to the earliest timeout. So a run takes only the time that it
 //! computes, and the load of the machine does not change its course. Threads that were started
 //! before, such as those of the test harness, are not affected.
 //!
-//! Threads belong to a [`SimProcess`], which can be paused and killed like a real process.
+//! Threads belong to a [`SimProcess`], which can be paused and killed like a real process. Its TCP
+//! connections stay in the memory of the program: every address is free, and none of a real machine can be reached.
+//! Its files are real, but have the simulated time, and are never synced.
 //!
 //! This works on Linux, on x86-64 and AArch64.
 
+#![allow(clippy::disallowed_methods, reason = "this crate is below the product's threads and time")]
+
+#[allow(unsafe_code, reason = "it sets the limits of a child process")]
+mod child;
+#[allow(unsafe_code, reason = "it replaces functions of the C library")]
+mod descriptors;
+#[allow(unsafe_code, reason = "it replaces functions of the C library")]
+mod sockets;
+#[allow(unsafe_code, reason = "it replaces the environment of the C library")]
+mod surroundings;
 #[allow(unsafe_code, reason = "it replaces and calls functions of the C library")]
 mod system_calls;
 mod threads;
+
+pub use child::{ChildOutcome, TestChild, become_child, child_seed, run_test, seed};
+pub use surroundings::Surroundings;
 
 use std::time::Duration;
 
@@ -23,19 +38,14 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SimProcess(u32);
 
-/// Schedules the calling thread and its descendants from now on. Call it once in a program.
-///
-/// The threads run on the one processor that has the index `processor` among those allowed. Programs
-/// that run at the same time should use different indexes.
-pub fn start(seed: u64, processor: usize) {
-    system_calls::use_one_processor(processor);
-    system_calls::forbid_priority_changes();
-    threads::start(seed);
-}
-
-/// The simulated time since [`start`].
+/// The simulated time since the start of the test.
 pub fn elapsed() -> Duration {
     Duration::from_nanos(threads::now())
+}
+
+/// Moves the wall clock of all processes forwards or backwards, as an operator or NTP can.
+pub fn step_wall_clock(millis: i64) {
+    system_calls::step_wall_clock(millis * 1_000_000);
 }
 
 impl SimProcess {
@@ -43,9 +53,18 @@ impl SimProcess {
     ///
     /// # Panics
     /// The calling thread is not scheduled, or the system cannot start a thread.
-    #[allow(clippy::disallowed_methods, reason = "this crate is below the threads of the product")]
     pub fn spawn(main: impl FnOnce() + Send + 'static) -> SimProcess {
-        SimProcess(threads::in_new_process(|| drop(std::thread::spawn(main))))
+        // The first thread of a real process has this much.
+        let thread = std::thread::Builder::new().stack_size(8 << 20);
+        SimProcess(threads::in_new_process(|| drop(thread.spawn(main).expect("a thread starts"))))
+    }
+
+    /// Like `spawn`, for a process with its own environment and standard streams.
+    pub fn spawn_in(own: Surroundings, main: impl FnOnce() + Send + 'static) -> SimProcess {
+        let parent = surroundings::replace(Some(Box::leak(Box::new(own))));
+        let process = SimProcess::spawn(main);
+        surroundings::replace(parent);
+        process
     }
 
     /// The process of the calling thread. `None` if the thread is not scheduled.
@@ -63,13 +82,10 @@ impl SimProcess {
         threads::set_paused(self.0, false);
     }
 
-    /// Ends the threads where they wait, like SIGKILL. No destructor runs, so the memory and the file
-    /// descriptors stay in use until the program ends.
-    ///
-    /// # Panics
-    /// The calling thread belongs to this process.
+    /// Ends the threads where they wait, like SIGKILL, and releases the files and sockets that they have opened.
+    /// No destructor runs, so the memory stays in use until the program ends. The calling thread always goes on.
     pub fn kill(self) {
-        assert_ne!(SimProcess::current(), Some(self), "a process cannot kill itself");
         threads::kill(self.0);
+        descriptors::release_all_of(self.0);
     }
 }

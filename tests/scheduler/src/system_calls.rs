@@ -1,32 +1,12 @@
-//! The functions of the C library that this crate replaces, and those that it calls.
+//! Replaces the functions of the C library for time, threads and random bytes.
 //!
 //! The linker prefers a function of the program to one of a shared library. So the standard library,
 //! tokio and parking_lot call the functions here. For a thread that is not scheduled, each of them
 //! calls the original.
 
 use crate::threads::{self, NewThread, WaitReason};
-use std::ffi::{c_char, c_int, c_long, c_uint, c_ulong, c_void};
-use std::sync::atomic::{AtomicPtr, AtomicU32, Ordering};
-
-/// The numbers of system calls.
-#[cfg(target_arch = "x86_64")]
-mod number {
-    pub const FUTEX: i64 = 202;
-    pub const GETTID: i64 = 186;
-    pub const TGKILL: i64 = 234;
-    pub const NANOSLEEP: i64 = 35;
-    pub const SETPRIORITY: u32 = 141;
-    pub const SCHED_SETSCHEDULER: u32 = 144;
-}
-#[cfg(target_arch = "aarch64")]
-mod number {
-    pub const FUTEX: i64 = 98;
-    pub const GETTID: i64 = 178;
-    pub const TGKILL: i64 = 131;
-    pub const NANOSLEEP: i64 = 101;
-    pub const SETPRIORITY: u32 = 140;
-    pub const SCHED_SETSCHEDULER: u32 = 119;
-}
+use std::ffi::{c_int, c_long, c_uint, c_ulong, c_void};
+use std::sync::atomic::{AtomicI64, AtomicPtr, AtomicU32, Ordering};
 
 const FUTEX_WAIT: c_long = 0;
 const FUTEX_WAKE: c_long = 1;
@@ -38,14 +18,15 @@ const TIMER_ABSTIME: c_int = 1;
 const EPERM: u32 = 1;
 const EAGAIN: c_int = 11;
 const ETIMEDOUT: c_int = 110;
-const POLLIN: i16 = 1;
-const RTLD_NEXT: *mut c_void = usize::MAX as *mut c_void;
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// The monotonic clock at the start. Code may subtract durations from it.
 const MONOTONIC_START_NANOS: u64 = 1_000_000 * NANOS_PER_SECOND;
 /// The wall clock at the start: 2027-01-15.
 const WALL_START_NANOS: u64 = 1_800_000_000 * NANOS_PER_SECOND;
+
+/// The sum of the steps of the wall clock, in nanoseconds.
+static WALL_STEPS: AtomicI64 = AtomicI64::new(0);
 
 /// `struct timespec`.
 #[repr(C)]
@@ -69,6 +50,7 @@ impl TimeSpec {
 }
 
 /// `struct pollfd`.
+#[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(C)]
 pub(crate) struct PollRequest {
     descriptor: c_int,
@@ -78,11 +60,16 @@ pub(crate) struct PollRequest {
 
 impl PollRequest {
     pub(crate) fn readable(descriptor: c_int) -> PollRequest {
-        PollRequest { descriptor, events: POLLIN, returned_events: 0 }
+        PollRequest { descriptor, events: libc::POLLIN, returned_events: 0 }
     }
 
-    pub(crate) fn ready_descriptor(self) -> Option<c_int> {
-        (self.returned_events != 0).then_some(self.descriptor)
+    pub(crate) fn writable(descriptor: c_int) -> PollRequest {
+        PollRequest { descriptor, events: libc::POLLOUT, returned_events: 0 }
+    }
+
+    /// The request as it was made, if the poll has found its descriptor ready.
+    pub(crate) fn take_ready(self) -> Option<PollRequest> {
+        (self.returned_events != 0).then_some(PollRequest { returned_events: 0, ..self })
     }
 }
 
@@ -91,10 +78,8 @@ type ThreadMain = extern "C" fn(*mut c_void) -> *mut c_void;
 type ProcessorSet = [u64; 16];
 
 unsafe extern "C" {
-    fn dlsym(handle: *mut c_void, name: *const c_char) -> *mut c_void;
     fn __errno_location() -> *mut c_int;
     fn poll(requests: *mut PollRequest, count: c_ulong, timeout_ms: c_int) -> c_int;
-    fn write(descriptor: c_int, bytes: *const c_void, count: usize) -> isize;
     fn prctl(option: c_int, ...) -> c_int;
     fn sched_getaffinity(thread: c_int, bytes: usize, set: *mut ProcessorSet) -> c_int;
     fn sched_setaffinity(thread: c_int, bytes: usize, set: *const ProcessorSet) -> c_int;
@@ -105,13 +90,23 @@ macro_rules! original {
     ($name:literal, $type:ty) => {{
         static FOUND: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
         if FOUND.load(Ordering::Relaxed).is_null() {
-            FOUND.store(dlsym(RTLD_NEXT, $name.as_ptr()), Ordering::Relaxed);
+            FOUND.store(libc::dlsym(libc::RTLD_NEXT, $name.as_ptr()), Ordering::Relaxed);
         }
         std::mem::transmute::<*mut c_void, $type>(FOUND.load(Ordering::Relaxed))
     }};
 }
+pub(crate) use original;
 
-fn fail_with(error: c_int) -> c_long {
+/// The simulated wall clock, in nanoseconds since 1970. This reading takes no time.
+pub(crate) fn wall_nanos() -> u64 {
+    (WALL_START_NANOS + threads::now()).saturating_add_signed(WALL_STEPS.load(Ordering::Relaxed))
+}
+
+pub(crate) fn step_wall_clock(nanos: i64) {
+    WALL_STEPS.fetch_add(nanos, Ordering::Relaxed);
+}
+
+pub(crate) fn fail_with(error: c_int) -> c_long {
     // SAFETY: each thread has an `errno`.
     unsafe { *__errno_location() = error };
     -1
@@ -128,7 +123,7 @@ unsafe extern "C" fn syscall(
     fifth: c_long,
     sixth: c_long,
 ) -> c_long {
-    if call != number::FUTEX || !threads::is_scheduled() {
+    if call != libc::SYS_futex || !threads::is_scheduled() {
         // SAFETY: the arguments are those of the caller.
         return unsafe { real_syscall(call, [address, operation, value, timeout, fifth, sixth]) };
     }
@@ -150,7 +145,7 @@ unsafe extern "C" fn syscall(
     }
 }
 
-unsafe fn real_syscall(call: c_long, [a, b, c, d, e, f]: [c_long; 6]) -> c_long {
+pub(crate) unsafe fn real_syscall(call: c_long, [a, b, c, d, e, f]: [c_long; 6]) -> c_long {
     // SAFETY: the caller passes the arguments that the system call needs.
     unsafe {
         original!(c"syscall", unsafe extern "C" fn(c_long, ...) -> c_long)(call, a, b, c, d, e, f)
@@ -161,7 +156,7 @@ unsafe fn real_syscall(call: c_long, [a, b, c, d, e, f]: [c_long; 6]) -> c_long 
 unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut TimeSpec) -> c_int {
     type Original = unsafe extern "C" fn(c_int, *mut TimeSpec) -> c_int;
     let start = match clock {
-        CLOCK_REALTIME if threads::is_scheduled() => WALL_START_NANOS,
+        CLOCK_REALTIME if threads::is_scheduled() => wall_nanos() - threads::now(),
         CLOCK_MONOTONIC if threads::is_scheduled() => MONOTONIC_START_NANOS,
         // SAFETY: the arguments are those of the caller.
         _ => return unsafe { original!(c"clock_gettime", Original)(clock, time) },
@@ -218,7 +213,7 @@ unsafe extern "C" fn epoll_wait(
 ) -> c_int {
     type Original = unsafe extern "C" fn(c_int, *mut c_void, c_int, c_int) -> c_int;
     if threads::is_scheduled() {
-        let reason = WaitReason::Events(descriptor);
+        let reason = WaitReason::Descriptor(PollRequest::readable(descriptor));
         match u64::try_from(std::mem::take(&mut timeout_ms)) {
             Ok(0) => threads::yield_now(),
             Ok(millis) => _ = threads::wait(reason, threads::now() + millis * 1_000_000),
@@ -298,20 +293,20 @@ unsafe extern "C" fn pthread_join(handle: usize, result: *mut *mut c_void) -> c_
 pub(crate) fn wait_really(word: &AtomicU32, value: u32) {
     let arguments = [word.as_ptr() as c_long, FUTEX_WAIT | FUTEX_PRIVATE, value.into(), 0, 0, 0];
     // SAFETY: the word lives during the call, and there is no timeout.
-    unsafe { real_syscall(number::FUTEX, arguments) };
+    unsafe { real_syscall(libc::SYS_futex, arguments) };
 }
 
 /// Wakes the thread that waits for `word` in the kernel.
 pub(crate) fn wake_really(word: &AtomicU32) {
     let arguments = [word.as_ptr() as c_long, FUTEX_WAKE | FUTEX_PRIVATE, 1, 0, 0, 0];
     // SAFETY: the word lives during the call.
-    unsafe { real_syscall(number::FUTEX, arguments) };
+    unsafe { real_syscall(libc::SYS_futex, arguments) };
 }
 
 /// The kernel's id of the calling thread.
 pub(crate) fn thread_id() -> i64 {
     // SAFETY: the call has no arguments.
-    unsafe { real_syscall(number::GETTID, [0; 6]) }
+    unsafe { real_syscall(libc::SYS_gettid, [0; 6]) }
 }
 
 /// Waits in the kernel until this thread of the program has ended.
@@ -319,8 +314,8 @@ pub(crate) fn wait_until_gone(thread_id: i64) {
     let (process, pause) = (std::process::id().into(), TimeSpec { seconds: 0, nanos: 10_000 });
     // SAFETY: signal 0 only checks that the thread exists. The pause lives during the calls.
     unsafe {
-        while real_syscall(number::TGKILL, [process, thread_id, 0, 0, 0, 0]) == 0 {
-            real_syscall(number::NANOSLEEP, [&raw const pause as c_long, 0, 0, 0, 0, 0]);
+        while real_syscall(libc::SYS_tgkill, [process, thread_id, 0, 0, 0, 0]) == 0 {
+            real_syscall(libc::SYS_nanosleep, [&raw const pause as c_long, 0, 0, 0, 0, 0]);
         }
     }
 }
@@ -333,7 +328,9 @@ pub(crate) fn poll_now(requests: &mut [PollRequest]) {
 /// A panic would run code that needs the scheduler.
 pub(crate) fn abort_with(message: &str) -> ! {
     // SAFETY: the pointer and the count are those of a string.
-    unsafe { write(2, message.as_ptr().cast(), message.len()) };
+    unsafe {
+        real_syscall(libc::SYS_write, [2, message.as_ptr() as _, message.len() as _, 0, 0, 0])
+    };
     std::process::abort()
 }
 
@@ -371,8 +368,8 @@ pub(crate) fn forbid_priority_changes() {
     const SECCOMP_MODE_FILTER: c_ulong = 2;
     let filter = [
         Instruction(LOAD_WORD, 0, 0, 0),
-        Instruction(JUMP_IF_EQUAL, 2, 0, number::SETPRIORITY),
-        Instruction(JUMP_IF_EQUAL, 1, 0, number::SCHED_SETSCHEDULER),
+        Instruction(JUMP_IF_EQUAL, 2, 0, libc::SYS_setpriority as u32),
+        Instruction(JUMP_IF_EQUAL, 1, 0, libc::SYS_sched_setscheduler as u32),
         Instruction(RETURN, 0, 0, ALLOW),
         Instruction(RETURN, 0, 0, FAIL | EPERM),
     ];

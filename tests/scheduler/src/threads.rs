@@ -2,6 +2,7 @@
 //!
 //! Only the running thread uses the table, so its lock is never contended.
 
+use crate::surroundings::{self, Surroundings};
 use crate::system_calls::{self, PollRequest};
 use std::cell::Cell;
 use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, Ordering};
@@ -59,6 +60,7 @@ impl Turn {
         if let ending @ 1.. = ENDING_THREAD.swap(0, Ordering::Relaxed) {
             system_calls::wait_until_gone(ending);
         }
+        surroundings::activate();
     }
 }
 
@@ -70,8 +72,8 @@ pub(crate) enum WaitReason {
     Deadline,
     /// A wake of the futex at this address.
     Futex(usize),
-    /// An event of this epoll descriptor.
-    Events(i32),
+    /// A descriptor becomes readable or writable.
+    Descriptor(PollRequest),
     /// The end of the thread with this `pthread_t`.
     Exit(usize),
 }
@@ -171,16 +173,16 @@ impl ThreadTable {
         (ready, earliest)
     }
 
-    /// Wakes the threads whose epoll descriptors have events.
+    /// Wakes the threads whose descriptors are ready.
     fn poll(&mut self) {
         let mut polls = std::mem::take(&mut self.polls);
         polls.extend(self.threads.iter().filter_map(|thread| match thread.reason {
-            WaitReason::Events(descriptor) => Some(PollRequest::readable(descriptor)),
+            WaitReason::Descriptor(request) => Some(request),
             _ => None,
         }));
         system_calls::poll_now(&mut polls);
-        for descriptor in polls.drain(..).filter_map(PollRequest::ready_descriptor) {
-            self.wake(WaitReason::Events(descriptor), usize::MAX);
+        for request in polls.drain(..).filter_map(PollRequest::take_ready) {
+            self.wake(WaitReason::Descriptor(request), usize::MAX);
         }
         self.polls = polls;
     }
@@ -252,11 +254,13 @@ pub(crate) fn wake(reason: WaitReason, threads_max: usize) -> usize {
 pub(crate) struct NewThread {
     turn: Turn,
     process: u32,
+    surroundings: Option<&'static Surroundings>,
 }
 
 impl NewThread {
     pub(crate) fn of_current_process() -> NewThread {
-        NewThread { turn: Turn::new(), process: current_process().expect("it is scheduled") }
+        let process = current_process().expect("it is scheduled");
+        NewThread { turn: Turn::new(), process, surroundings: surroundings::current() }
     }
 
     /// Its creator calls this when the system has started the thread.
@@ -266,6 +270,7 @@ impl NewThread {
 
     /// The new thread calls this first.
     pub(crate) fn enter(self) {
+        surroundings::replace(self.surroundings);
         self.turn.take();
         CURRENT.set(Some((self.turn, self.process)));
         EXIT.with(|_| ());
@@ -316,6 +321,8 @@ pub(crate) fn set_paused(process: u32, is_paused: bool) {
     }
 }
 
+/// Removes the threads of a process, except the calling one.
 pub(crate) fn kill(process: u32) {
-    table().threads.retain(|thread| thread.process != process);
+    let (own, _) = CURRENT.get().expect("the thread is scheduled");
+    table().threads.retain(|thread| thread.process != process || thread.turn.is(own));
 }

@@ -37,7 +37,7 @@ impl SqlClient {
         let out: Box<dyn Write> = match format {
             // The table printer escapes control characters in cells, but uses terminal styles
             // itself.
-            SqlOutputFormat::Table => Box::new(std::io::stdout().lock()),
+            SqlOutputFormat::Table => Box::new(std::io::stdout()),
             SqlOutputFormat::Json | SqlOutputFormat::Ndjson | SqlOutputFormat::Csv => {
                 output::data_writer()
             }

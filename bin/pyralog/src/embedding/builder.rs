@@ -153,6 +153,7 @@ impl PyralogBuilder {
             debug_faults,
             restored,
             lost_disks,
+            simulation: None,
         };
         let node = launch.start().await?;
         let ready = node.wait_for(|progress| match &progress.outcome {

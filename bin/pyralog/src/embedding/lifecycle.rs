@@ -1,6 +1,7 @@
 //! The lifecycle of a node: open the data directory, start, join the cluster, serve, and stop.
 
 use super::{EmbeddedNode, NodeError, Pyralog};
+use crate::Simulation;
 use crate::config::NodeSettings;
 use crate::credentials::NodeCredentials;
 use crate::data_directory::{LostDisks, open_data_directory};
@@ -8,7 +9,7 @@ use crate::listeners::Listeners;
 use crate::node::{NodeExit, NodeStartOptions, RunningNode};
 use pyralog_datadir::{DataDirectory, DataDirectoryError};
 use pyralog_directory::{Directory, FeatureLevel};
-use pyralog_env::{Clock, Entropy, RealClock, RealEntropy};
+use pyralog_env::{Clock, Entropy, RealClock, RealDisk, RealEntropy};
 use pyralog_http::Readiness;
 use pyralog_model::{ClusterId, StartToken};
 use pyralog_pharaoh::NodeMembership;
@@ -34,6 +35,7 @@ pub(crate) struct NodeLaunch<'a> {
     /// The data directory was restored from a backup, and the original is lost.
     pub restored: bool,
     pub lost_disks: LostDisks,
+    pub simulation: Option<Arc<dyn Simulation>>,
 }
 
 /// How far a node has come.
@@ -53,13 +55,26 @@ impl NodeLaunch<'_> {
     /// Starts the supervision tree, and a task that joins the cluster and later stops the node.
     /// Returns when the listeners accept connections, which is before the node is ready.
     pub(crate) async fn start(self) -> Result<Pyralog, Failure> {
-        let NodeLaunch { settings, config, listeners, debug_faults, restored, lost_disks } = self;
-        let permit = NODE_OF_PROCESS.try_acquire().map_err(|_| {
+        let NodeLaunch {
+            settings,
+            config,
+            listeners,
+            debug_faults,
+            restored,
+            lost_disks,
+            simulation,
+        } = self;
+        // Simulated links do not use ractor_cluster.
+        let permit = simulation.is_none().then(|| NODE_OF_PROCESS.try_acquire()).transpose();
+        let permit = permit.map_err(|_| {
             Failure::failed("this process runs a node already, and can have only one")
                 .help("stop the first node, or run the second one in another process")
         })?;
         let credentials = NodeCredentials::read(settings, &RealClock::new(), &RealEntropy)?;
-        let (mut data, disk) = open_data_directory(settings, &lost_disks, restored)?;
+        let disk = simulation
+            .as_ref()
+            .map_or_else(|| Arc::new(RealDisk) as _, |simulation| simulation.disk());
+        let (mut data, disk) = open_data_directory(disk, settings, &lost_disks, restored)?;
         let earlier_tokens = data.node().start_tokens.clone();
         let token = data.add_start_token(StartToken(RealEntropy.next_u128()))?;
         let readiness = watch::Sender::new(Readiness::Starting);
@@ -78,6 +93,7 @@ impl NodeLaunch<'_> {
             entropy: Arc::new(RealEntropy),
             readiness: readiness.subscribe(),
             debug_faults,
+            simulation,
         };
         let running = Arc::new(RunningNode::start(options).await?);
         let (progress, stop_request) = (watch::Sender::default(), Arc::new(Notify::new()));
@@ -126,7 +142,7 @@ struct NodeLifecycle {
 }
 
 impl NodeLifecycle {
-    async fn run(mut self, permit: SemaphorePermit<'static>) {
+    async fn run(mut self, permit: Option<SemaphorePermit<'static>>) {
         let served = self.serve().await;
         self.record_level();
         let outcome = match served {

@@ -11,7 +11,7 @@ use crate::greeting::{next_steps, server_flag};
 use crate::listeners::{AddressHelp, Listeners};
 use crate::node::role_text;
 use crate::signals::ShutdownSignals;
-use crate::systemd;
+use crate::{Simulation, systemd};
 use pyralog_model::ClusterId;
 use pyralog_query::ConfigRow;
 use pyralog_text::failure::{Failure, FailureStatus};
@@ -43,11 +43,31 @@ pub struct RunParameters {
     pub lost_disks: LostDisks,
     /// Shut down when this parent process exits.
     pub end_with: Option<u32>,
+    pub simulation: Option<Arc<dyn Simulation>>,
+}
+
+enum NodeSignals {
+    Real(ShutdownSignals),
+    Simulated(Arc<dyn Simulation>),
+}
+
+impl NodeSignals {
+    async fn next(&mut self) -> &'static str {
+        match self {
+            NodeSignals::Real(signals) => signals.next().await,
+            NodeSignals::Simulated(simulation) => simulation.next_signal().await,
+        }
+    }
 }
 
 pub async fn run_node(parameters: RunParameters) -> Result<(), Failure> {
-    let signals = ShutdownSignals::install().map_err(Failure::failed)?;
-    let mut signals = signals.end_with(parameters.end_with);
+    let mut signals = match &parameters.simulation {
+        Some(simulation) => NodeSignals::Simulated(Arc::clone(simulation)),
+        None => {
+            let signals = ShutdownSignals::install().map_err(Failure::failed)?;
+            NodeSignals::Real(signals.end_with(parameters.end_with))
+        }
+    };
     systemd::notify_starting();
     raise_open_files_limit();
     let settings = &parameters.settings;
@@ -58,6 +78,7 @@ pub async fn run_node(parameters: RunParameters) -> Result<(), Failure> {
         debug_faults: parameters.debug_faults,
         restored: parameters.restored,
         lost_disks: parameters.lost_disks.clone(),
+        simulation: parameters.simulation.clone(),
     };
     let node = tokio::select! {
         started = launch.start() => started?,
@@ -126,7 +147,7 @@ fn raise_open_files_limit() {
 }
 
 /// Shuts down cleanly. A second signal exits immediately.
-async fn stop(node: &Pyralog, signal: &str, signals: &mut ShutdownSignals) -> Result<(), Failure> {
+async fn stop(node: &Pyralog, signal: &str, signals: &mut NodeSignals) -> Result<(), Failure> {
     systemd::notify_stopping();
     tracing::info!("{signal}: shutting down; a second signal exits immediately");
     tokio::select! {
@@ -137,7 +158,7 @@ async fn stop(node: &Pyralog, signal: &str, signals: &mut ShutdownSignals) -> Re
 
 /// After a failed sync, nothing can be acknowledged any more. The node still serves reads for a
 /// while, so that operators can see the cause.
-async fn wait_after_store_failure(signals: &mut ShutdownSignals) {
+async fn wait_after_store_failure(signals: &mut NodeSignals) {
     tracing::error!(
         "the store has failed: no more writes are acknowledged, and the process exits in 10 s"
     );

@@ -10,7 +10,7 @@ use crate::workload::tickets::TicketModel;
 use crate::workload::{
     self, AccessModel, ActorModel, GroupModel, QueueModel, SchemaModel, TransferModel,
 };
-use crate::world::{ClusterSetup, Network, Node, NodeProcess, ProcessPhase};
+use crate::world::{ClusterSetup, Network, Node, NodeProcess, ProcessPhase, start_network};
 use pyralog_directory::Directory;
 use pyralog_model::{ClusterId, LogNumber, NodeNumber, PartitionId};
 use pyralog_scheduler::elapsed;
@@ -100,7 +100,7 @@ impl Cluster {
         bucket: Option<SimBucket>,
         random: Random,
     ) -> Rc<Cluster> {
-        let network = Network::start(random.seed());
+        let network = start_network(random.seed());
         let setup =
             ClusterSetup { id, awaits_restore: id != ClusterId(1), hosts_actors: shape.has_actors };
         let cluster = Rc::new(Cluster {

@@ -79,13 +79,12 @@ pub fn fail(cause: impl Display) -> ! {
     std::process::exit(1)
 }
 
-/// Ends the process after a run without a failure.
-pub fn finish() -> ! {
+/// Prints the counts of a run without a failure.
+pub fn print_counts() {
     add("simulated milliseconds", elapsed().as_millis() as u64);
     for (name, count) in &report().counts {
         println!("{COUNT_PREFIX}{count} {name}");
     }
-    std::process::exit(0)
 }
 
 /// Fails the run unless the condition holds.

@@ -13,18 +13,15 @@ use std::rc::Rc;
 use tokio::runtime::Builder;
 use tokio::task::LocalSet;
 
-/// Takes over the process, and ends it with status 0 or 1.
-pub fn run(seed: u64, processor: usize) -> ! {
-    pyralog_scheduler::start(seed, processor);
+/// Runs in a child process. A broken promise ends that process with status 1.
+pub fn run(seed: u64) {
     report::start();
-    // This thread has seeded its hash maps before, so the run gets a new one.
-    let thread = std::thread::Builder::new().stack_size(16 << 20).spawn(move || {
-        let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-        LocalSet::new().block_on(&runtime, Box::pin(run_cluster(seed)));
-        report::finish()
-    });
-    let _ = thread.expect("a thread").join();
-    unreachable!("the run ends the process")
+    let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let tasks = LocalSet::new();
+    tasks.block_on(&runtime, Box::pin(run_cluster(seed)));
+    report::print_counts();
+    // The nodes still run, and use both.
+    std::mem::forget((runtime, tasks));
 }
 
 async fn run_cluster(seed: u64) {

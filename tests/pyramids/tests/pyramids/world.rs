@@ -2,7 +2,6 @@
 
 mod bucket_client;
 mod disk;
-mod network;
 mod node;
 mod process;
 mod service;
@@ -10,7 +9,7 @@ mod settings;
 
 pub use bucket_client::{BucketClient, BucketRequest, BucketVerb, UploadShape};
 pub use disk::{NodeDisk, record_mark};
-pub use network::Network;
 pub use node::Node;
 pub use process::{NodeProcess, ProcessPhase};
-pub use settings::ClusterSetup;
+pub use pyralog_simulated::Network;
+pub use settings::{ClusterSetup, start_network};

@@ -24,7 +24,7 @@ use pyralog_query::{ColumnFileSettings, QuerySettings};
 use pyralog_shen::ShenSettings;
 use pyralog_trees::{LocalObeliskSettings, NodeArguments, PyramidArguments};
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -45,6 +45,17 @@ pub struct ClusterSetup {
     /// The nodes create no log before another cluster is restored into this one.
     pub awaits_restore: bool,
     pub hosts_actors: bool,
+}
+
+fn link_address(host: usize) -> SocketAddr {
+    SocketAddr::from(([127, 0, 1, host as u8], 7070))
+}
+
+/// The number of each host is the last part of its address.
+pub fn start_network(seed: u64) -> Network {
+    let network = Network::start(seed);
+    (0..Network::HOSTS_MAX).for_each(|host| assert_eq!(network.host_at(link_address(host)), host));
+    network
 }
 
 /// A socket for the clients of the run.
@@ -74,7 +85,7 @@ pub fn node_arguments(
     };
     let cookie = Cookie::from_bytes([7; 32]);
     let links = LinkSettings { identity, cookie, clock: clock.clone(), entropy: entropy.clone() };
-    let address = Network::address(start.host).to_string();
+    let address = link_address(start.host).to_string();
     let (capability, version) = pyralog_durable::ACTORS_CAPABILITY;
     let mut advertised = BTreeMap::from([
         ("link".to_owned(), address.clone()),
@@ -106,7 +117,7 @@ pub fn node_arguments(
         link_listener: http.clone(),
         pharaoh_endpoints: match is_obelisk {
             true => Vec::new(),
-            false => vec![Network::address(OBELISK_HOST).to_string()],
+            false => vec![link_address(OBELISK_HOST).to_string()],
         },
         obelisk: is_obelisk.then(|| LocalObeliskSettings {
             arena: ArenaOptions::default(),

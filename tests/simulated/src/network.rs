@@ -7,7 +7,7 @@ use pyralog_scheduler::elapsed;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, Shutdown, SocketAddr};
+use std::net::{Shutdown, SocketAddr};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -29,6 +29,8 @@ pub struct Network(Arc<(Mutex<NetworkState>, Condvar)>);
 struct NetworkState {
     random: SeededRandom,
     hosts: Vec<Host>,
+    /// The address of each host, in the order in which they were first named.
+    addresses: Vec<SocketAddr>,
     /// By sender and receiver.
     routes: Vec<[Route; HOSTS_MAX]>,
     /// The two directions of a connection have the numbers `n` and `n ^ 1`.
@@ -76,6 +78,14 @@ impl Pipe {
 }
 
 impl NetworkState {
+    fn host_at(&mut self, address: SocketAddr) -> usize {
+        self.addresses.iter().position(|known| *known == address).unwrap_or_else(|| {
+            assert!(self.addresses.len() < HOSTS_MAX, "the network has too many hosts");
+            self.addresses.push(address);
+            self.addresses.len() - 1
+        })
+    }
+
     fn latency(&mut self, from: usize, to: usize) -> Duration {
         Duration::from_micros(100 + self.random.below(JITTER_MICROS)) + self.routes[from][to].delay
     }
@@ -128,10 +138,15 @@ impl NetworkState {
 }
 
 impl Network {
+    /// The number of hosts that a network can have.
+    pub const HOSTS_MAX: usize = HOSTS_MAX;
+
+    /// Starts the thread that delivers the bytes. The seed chooses their delays.
     pub fn start(seed: u64) -> Network {
         let state = NetworkState {
             random: SeededRandom::new(seed),
-            hosts: (0..HOSTS_MAX).map(|_| Host::default()).collect(),
+            hosts: (0..HOSTS_MAX).map(|_| Host { has_power: true, ..Host::default() }).collect(),
+            addresses: Vec::new(),
             routes: vec![[Route::default(); HOSTS_MAX]; HOSTS_MAX],
             pipes: Vec::new(),
             arrivals: BinaryHeap::new(),
@@ -143,9 +158,9 @@ impl Network {
         network
     }
 
-    pub fn address(host: usize) -> SocketAddr {
-        // This range is reserved for documentation. No real socket gets such an address.
-        SocketAddr::from(([192, 0, 2, host as u8], 7070))
+    /// The number of the host with this address for links. A new address gets the next number.
+    pub fn host_at(&self, address: SocketAddr) -> usize {
+        self.lock().host_at(address)
     }
 
     /// A process of this host begins to listen.
@@ -177,6 +192,7 @@ impl Network {
         });
     }
 
+    /// The number of writes to all connections.
     pub fn messages_sent(&self) -> u64 {
         self.lock().messages_sent
     }
@@ -190,6 +206,7 @@ impl Network {
         route.cuts += 1;
     }
 
+    /// Ends one [`cut`](Network::cut).
     pub fn mend(&self, from: usize, to: usize) {
         let mut state = self.lock();
         state.routes[from][to].cuts -= 1;
@@ -197,10 +214,12 @@ impl Network {
         pipes.filter(|pipe| (pipe.from, pipe.to) == (from, to)).for_each(Pipe::wake);
     }
 
+    /// Delays the bytes in one direction.
     pub fn add_delay(&self, from: usize, to: usize, delay: Duration) {
         self.lock().routes[from][to].delay += delay;
     }
 
+    /// Ends one [`add_delay`](Network::add_delay).
     pub fn remove_delay(&self, from: usize, to: usize, delay: Duration) {
         self.lock().routes[from][to].delay -= delay;
     }
@@ -250,8 +269,7 @@ struct HostNetwork {
 
 impl SimulatedNetwork for HostNetwork {
     fn connect(&self, address: SocketAddr) -> ServiceFuture<io::Result<Box<dyn SimulatedSocket>>> {
-        let IpAddr::V4(address) = address.ip() else { panic!("{address} is no host") };
-        let (network, from, to) = (self.network.clone(), self.host, address.octets()[3].into());
+        let (network, from, to) = (self.network.clone(), self.host, self.network.host_at(address));
         Box::pin(async move {
             loop {
                 let latency = network.lock().latency(from, to);
@@ -274,7 +292,7 @@ impl SimulatedNetwork for HostNetwork {
                 return Poll::Pending;
             };
             let socket = Box::new(MemorySocket { network: network.clone(), pipe });
-            Poll::Ready((socket as _, Network::address(state.pipes[pipe].from)))
+            Poll::Ready((socket as _, state.addresses[state.pipes[pipe].from]))
         }))
     }
 }
