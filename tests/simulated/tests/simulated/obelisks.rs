@@ -1,0 +1,4 @@
+//! What the Obelisks commit, and what a node reports when its Obelisk has failed.
+
+mod failures;
+mod wide_schemas;
