@@ -1,0 +1,224 @@
+//! Consumer groups with JoinGroup and SyncGroup, in which a member assigns the partitions.
+
+use super::{kill_coordinator, text};
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::messages::consumer_protocol_assignment::TopicPartition;
+use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
+use kafka_protocol::messages::*;
+use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
+use pyralog_simulated::*;
+use pyralog_tests::kafka::topic;
+use serde_json::json;
+use std::thread;
+
+pub const GROUP: &str = "readers";
+pub const LOG: &str = "events";
+const PARTITIONS: i32 = 4;
+const SESSION_MS: i32 = 10_000;
+
+const ILLEGAL_GENERATION: ErrorNumber = 22;
+const UNKNOWN_MEMBER_ID: ErrorNumber = 25;
+const REBALANCE_IN_PROGRESS: ErrorNumber = 27;
+const MEMBER_ID_REQUIRED: ErrorNumber = 79;
+
+/// Starts a cluster, and creates the log of the group.
+pub fn start_with_log(plan: ClusterPlan) -> Cluster {
+    plan.start().log(LOG).create_with(&[], json!({ "partitions": PARTITIONS })).cluster
+}
+
+/// Sends a request to the coordinator of the group.
+#[track_caller]
+pub fn ask_group<R: Request>(
+    cluster: &Cluster,
+    version: i16,
+    request: &R,
+    error_of: impl Fn(&R::Response) -> ErrorNumber,
+) -> Result<R::Response, ErrorNumber> {
+    cluster.ask_coordinator(CoordinatorKind::Group, GROUP, |client| {
+        client.call(version, request).map(|response| (error_of(&response), response))
+    })
+}
+
+/// Commits an offset as a member with this generation or epoch.
+#[track_caller]
+pub fn commit(
+    cluster: &Cluster,
+    member: &StrBytes,
+    epoch: i32,
+    partition: i32,
+    offset: i64,
+) -> Result<(), ErrorNumber> {
+    let position = OffsetCommitRequestPartition::default()
+        .with_partition_index(partition)
+        .with_committed_offset(offset);
+    let request = OffsetCommitRequest::default()
+        .with_group_id(text(GROUP).into())
+        .with_member_id(member.clone())
+        .with_generation_id_or_member_epoch(epoch)
+        .with_topics(vec![
+            OffsetCommitRequestTopic::default()
+                .with_name(topic(LOG))
+                .with_partitions(vec![position]),
+        ]);
+    ask_group(cluster, 9, &request, |response| response.topics[0].partitions[0].error_code)
+        .map(drop)
+}
+
+/// The type, the state and the number of members of the group.
+#[track_caller]
+pub fn summary(cluster: &Cluster) -> String {
+    cluster.sql("SELECT group_type, state, members FROM sys.groups").concat()
+}
+
+/// A subscription or an assignment in version 0.
+fn embed(message: &impl Encodable) -> Bytes {
+    let mut bytes = BytesMut::zeroed(2);
+    message.encode(&mut bytes, 0).unwrap();
+    bytes.freeze()
+}
+
+pub struct ClassicMember {
+    cluster: Cluster,
+    id: StrBytes,
+    generation: i32,
+    pub partitions: Vec<i32>,
+}
+
+impl ClassicMember {
+    /// Returns when the new member has its assignment.
+    #[track_caller]
+    pub fn join(cluster: &Cluster) -> ClassicMember {
+        let mut member = ClassicMember {
+            cluster: cluster.clone(),
+            id: text(""),
+            generation: -1,
+            partitions: Vec::new(),
+        };
+        let hide_required_id = |response: &JoinGroupResponse| {
+            if response.error_code == MEMBER_ID_REQUIRED { 0 } else { response.error_code }
+        };
+        member.id =
+            ask_group(cluster, 5, &member.join_request(), hide_required_id).unwrap().member_id;
+        member.rejoin();
+        member
+    }
+
+    fn join_request(&self) -> JoinGroupRequest {
+        let subscription =
+            embed(&ConsumerProtocolSubscription::default().with_topics(vec![text(LOG)]));
+        JoinGroupRequest::default()
+            .with_group_id(text(GROUP).into())
+            .with_member_id(self.id.clone())
+            .with_session_timeout_ms(SESSION_MS)
+            .with_rebalance_timeout_ms(2 * SESSION_MS)
+            .with_protocol_type(text("consumer"))
+            .with_protocols(vec![
+                JoinGroupRequestProtocol::default()
+                    .with_name(text("roundrobin"))
+                    .with_metadata(subscription),
+            ])
+    }
+
+    /// Gives up its partitions and gets new ones. The leader distributes them round-robin.
+    #[track_caller]
+    pub fn rejoin(&mut self) {
+        let joined =
+            ask_group(&self.cluster, 5, &self.join_request(), |response| response.error_code)
+                .unwrap();
+        self.generation = joined.generation_id;
+        let assignments = (0..).zip(&joined.members).map(|(first, member)| {
+            let partitions = (first..PARTITIONS).step_by(joined.members.len()).collect();
+            let share =
+                TopicPartition::default().with_topic(topic(LOG)).with_partitions(partitions);
+            let assignment =
+                embed(&ConsumerProtocolAssignment::default().with_assigned_partitions(vec![share]));
+            SyncGroupRequestAssignment::default()
+                .with_member_id(member.member_id.clone())
+                .with_assignment(assignment)
+        });
+        let request = SyncGroupRequest::default()
+            .with_group_id(text(GROUP).into())
+            .with_member_id(self.id.clone())
+            .with_generation_id(self.generation)
+            .with_assignments(assignments.collect());
+        let synced = ask_group(&self.cluster, 3, &request, |response| response.error_code).unwrap();
+        let assignment =
+            ConsumerProtocolAssignment::decode(&mut synced.assignment.slice(2..), 0).unwrap();
+        self.partitions =
+            assignment.assigned_partitions.into_iter().flat_map(|share| share.partitions).collect();
+    }
+
+    #[track_caller]
+    pub fn heartbeat(&self) -> Result<(), ErrorNumber> {
+        let request = HeartbeatRequest::default()
+            .with_group_id(text(GROUP).into())
+            .with_member_id(self.id.clone())
+            .with_generation_id(self.generation);
+        ask_group(&self.cluster, 3, &request, |response| response.error_code).map(drop)
+    }
+
+    /// Sends heartbeats until the coordinator announces a rebalance, and takes part in it.
+    #[track_caller]
+    pub fn follow_rebalance(&mut self) {
+        assert_eq!(
+            eventually("a rebalance", || self.heartbeat(), Result::is_err),
+            Err(REBALANCE_IN_PROGRESS)
+        );
+        self.rejoin();
+    }
+
+    #[track_caller]
+    pub fn commit(&self, partition: i32, offset: i64) -> Result<(), ErrorNumber> {
+        commit(&self.cluster, &self.id, self.generation, partition, offset)
+    }
+
+    #[track_caller]
+    pub fn leave(self) {
+        let request =
+            LeaveGroupRequest::default().with_group_id(text(GROUP).into()).with_member_id(self.id);
+        ask_group(&self.cluster, 1, &request, |response| response.error_code).unwrap();
+    }
+}
+
+#[test]
+fn a_group_keeps_its_members_and_offsets_when_its_coordinator_dies() {
+    simulate(|| {
+        let cluster = start_with_log(Cluster::plan().pyramids(3));
+        let mut first = ClassicMember::join(&cluster);
+        assert_eq!(first.partitions, [0, 1, 2, 3]);
+        let second = thread::scope(|scope| {
+            let joining = scope.spawn(|| ClassicMember::join(&cluster));
+            first.follow_rebalance();
+            joining.join().unwrap()
+        });
+        let mut shares = [&first.partitions, &second.partitions];
+        shares.sort();
+        assert_eq!(shares, [&[0, 2], &[1, 3]]);
+        assert_eq!(summary(&cluster), "classic,Stable,2");
+        let partition = second.partitions[0];
+        second.commit(partition, 5).unwrap();
+
+        kill_coordinator(&cluster, GROUP);
+        assert_eq!([first.heartbeat(), second.heartbeat()], [Ok(()); 2]);
+        assert_eq!(cluster.committed_offset(GROUP, LOG, partition), Some(5));
+        assert_eq!(
+            commit(&cluster, &first.id, first.generation - 1, partition, 9),
+            Err(ILLEGAL_GENERATION)
+        );
+        second.commit(partition, 6).unwrap();
+
+        note("the session of a silent member expires");
+        let silent_since = elapsed();
+        first.follow_rebalance();
+        assert!(elapsed() - silent_since > 9 * SECOND);
+        assert_eq!(first.partitions, [0, 1, 2, 3]);
+        assert_eq!(second.commit(partition, 9), Err(UNKNOWN_MEMBER_ID));
+        first.leave();
+        assert_eq!(summary(&cluster), "classic,Empty,0");
+        assert_eq!(cluster.committed_offset(GROUP, LOG, partition), Some(6));
+    });
+}
