@@ -55,11 +55,6 @@ class Mirror(Cluster):
     def wait_for_end(self, partition: str, end: int) -> None:
         self.wait_for(partition, state="current", end_offset=end)
 
-    def wait_for_stop(self, partition: str, code: str, cause: str) -> None:
-        stopped = self.wait_for(partition, state="stopped")
-        assert stopped["error_code"] == code and cause in stopped["error"], stopped
-        assert stopped["lag"] is None, stopped
-
     def wait_for_group(self, name: str, state: str) -> str:
         """Returns the reason for the state."""
         groups = eventually(

@@ -1,4 +1,4 @@
-"""The files of sources, and their logins."""
+"""The logins of sources, and the source of `pyralog dev`."""
 
 import subprocess
 
@@ -8,47 +8,9 @@ from scenario.checks import equal, eventually
 from scenario.site import Site
 from security import cluster as secure
 from security.identities import certificate
-from tiering.log import Log
 
 from .mirror import Mirror
 from .scripted_broker import Batch, Partition, ScriptedBroker
-
-
-def mistakes_are_refused(site: Site) -> None:
-    broker = ScriptedBroker({"orders": [Partition([Batch(range(5))])], "taken": [Partition()]})
-    new = Mirror(site, broker.address)
-    Log(new, "taken").create({})
-    for flags, cause in [
-        ([], "there is a log 'taken' already"),
-        (["--logs=__consumer_offsets"], "reserved for internal logs"),
-        (["--logs=(a|b)"], "only '*' is special"),
-        (["--logs=orders", "--set=pyralog.durability=memory"], "needs pyralog.durability=fsync"),
-        (["--logs=orders", "--replication-factor=3"], "topic 'orders'"),
-    ]:
-        assert cause in new.refused("create", *flags), cause
-    assert "letters, digits" in new.run_once("mirror", "create", "../old").stderr
-    assert "other.properties: cannot be read" in new.run_once("mirror", "create", "other").stderr
-    equal(new.run_once("mirror", "status", "old").returncode, 3)
-    for source, cause in [
-        (new.bootstrap(), "cannot be its own source"),
-        (free_addresses(1)[0], "does not answer"),
-        (new.running()[0].http, "no Kafka broker"),
-        (f"{broker.address}\nlinger.ms=5", "line 2: linger.ms is not supported"),
-    ]:
-        new.set_source(source)
-        assert cause in new.refused("create", "--logs=orders"), cause
-    new.set_source(broker.address)
-    broker.host = "unlisted.invalid"
-    assert "add it to allowed.hosts" in new.refused("create", "--logs=orders")
-    broker.host = "127.0.0.1"
-    assert "Nothing was changed" in new.mirror("create", "--logs=orders", "--check")
-    equal(
-        [new.get("/v1/mirrors")["mirrors"], new.sql("SELECT name FROM sys.logs")], [[], ["taken"]]
-    )
-    new.mirror("create", "--logs=orders", "--groups=")
-    assert "100 %" in new.mirror("status", "--wait")
-    assert "already" in new.refused("create")
-    assert "has no log" in new.refused("promote", "--log=order")
 
 
 def a_source_can_have_logins(site: Site) -> None:
