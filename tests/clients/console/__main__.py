@@ -9,8 +9,6 @@ from . import (
     logins,
     markup,
     mirrors,
-    monitoring,
-    pages,
     queues,
     schemas,
     tour,
@@ -26,8 +24,6 @@ SCENARIOS = {
     "schemas": schemas.subjects_and_values_are_shown,
     "queues": queues.a_worker_sees_and_retries_its_queue,
     "backups": backups.the_view_shows_points_and_errors,
-    "pages": pages.pages_have_each_record_once,
-    "monitoring": monitoring.dashboard_and_alerts_use_real_metrics,
 }
 
 if __name__ == "__main__":

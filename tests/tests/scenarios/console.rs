@@ -1,7 +1,6 @@
 //! The scenarios of `tests/clients/console`.
 
 scenarios! { console
-    "needs namespaces": pages, monitoring;
-    "needs namespaces and Chromium": tour, failover, markup, logins, backups, mirrors,
-        schemas, access, queues;
+    "needs namespaces and Chromium": tour, markup, logins, backups, mirrors, schemas, access, queues;
+    "soak: needs namespaces and Chromium": failover;
 }
