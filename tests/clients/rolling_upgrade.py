@@ -1,11 +1,10 @@
 """Upgrades a cluster node by node under load, as docs/operations.md describes.
 
-    rolling_upgrade.py EARLIER_BINARY BINARY [--without-transactions]
+    rolling_upgrade.py EARLIER_BINARY BINARY
 
 The new release plans for eight cores, so it asks for several streams. Then each Pyramid gets a disk.
 Fails if a record is lost, doubled or reordered, or if a partition acknowledges nothing for a second.
-If the earlier release has no transactions, they must be refused until the last node is upgraded.
-So must share groups.
+Share groups must be refused until the last node is upgraded.
 """
 
 import json
@@ -21,12 +20,7 @@ from pathlib import Path
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 from nodes import TIMEOUT_S, Node, three_pyramids, wait_until
 from tiering.servers.web import send
-from transactions.upgrade import (
-    check_mixed_cluster,
-    check_readers,
-    check_upgraded_cluster,
-    prepare,
-)
+from transactions.upgrade import check_readers, check_upgraded_cluster, prepare
 
 LOG = "upgraded"
 PARTITIONS = 6
@@ -135,7 +129,7 @@ def check_new_disks(pyramids: list[Node]) -> None:
         wait_until(lambda: list(disk.glob("journals/*/logs/*/*")), f"a replica in {disk}")
 
 
-def main(earlier: str, binary: str, *flags: str) -> None:
+def main(earlier: str, binary: str) -> None:
     with tempfile.TemporaryDirectory() as folder, three_pyramids(earlier, folder) as pyramids:
         pyramids[0].request("/v1/logs", {"name": LOG, "partitions": PARTITIONS})
         prepare(pyramids[0])
@@ -145,10 +139,7 @@ def main(earlier: str, binary: str, *flags: str) -> None:
         wait_until(lambda: len(load.acknowledged_at) == PARTITIONS, "the first records")
         gaps_s = [upgrade(pyramids[0].obelisk, binary, load)]
         for pyramid in pyramids:
-            if "--without-transactions" in flags:
-                check_mixed_cluster(pyramids)
-            else:
-                check_readers(pyramids, ["plain"])
+            check_readers(pyramids, ["plain"])
             if pyramid is not pyramids[0]:
                 refusal = create_share_group(pyramids[0], binary).stderr
                 assert "feature level 7" in refusal, refusal

@@ -68,17 +68,15 @@ def idempotent_producer(servers: str) -> Producer:
 class Reader:
     """Reads all partitions of some logs from their start, with `read_committed`."""
 
-    def __init__(
-        self, servers: str, logs: Iterable[str], partitions: int, wait_ms: int = 100
-    ) -> None:
+    def __init__(self, servers: str, logs: Iterable[str], partitions: int) -> None:
         own = {
             "group.id": "unused",
             "enable.auto.commit": False,
             "enable.partition.eof": True,
             "auto.offset.reset": "error",
             "check.crcs": True,
-            "fetch.wait.max.ms": wait_ms,
-            "socket.timeout.ms": wait_ms + 10_000,
+            "fetch.wait.max.ms": 100,
+            "socket.timeout.ms": 10_000,
         }
         self.consumer = Consumer({**settings(servers), **own})
         self.records: list[Record] = []

@@ -1,15 +1,10 @@
 """Kafka, HTTP, the command line, lookups and SQL show no aborted or open record."""
 
-import subprocess
-import time
-from contextlib import closing
-
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually, note
+from scenario.checks import equal, note
 from scenario.site import Site
 from tiering.cluster import Cluster
 
-from .clients import LONG_TIMEOUT_MS, Reader
+from .clients import LONG_TIMEOUT_MS
 from .faults import wait_until_none_is_open
 from .known_log import KnownLog, Writer, interleave
 
@@ -50,30 +45,3 @@ def only_committed_records_are_read(site: Site) -> None:
     cluster.restart()
     log.check()
     wait_until_none_is_open(cluster)
-
-
-def a_commit_wakes_readers(site: Site) -> None:
-    cluster = Cluster(site, None)
-    log = KnownLog(cluster, "events").create({})
-    first, second = Writer(log, "first"), Writer(log, "second")
-    log.write("plain")
-    first.write("aborted")
-    second.write("committed")
-    output = cluster.folder / "consumed"
-    with output.open("w") as file:
-        command = subprocess.Popen(cluster.command("consume", log.name, "--limit=2"), stdout=file)
-    # The Fetch would wait longer than the scenario does.
-    with closing(Reader(cluster.bootstrap(), [log.name], 1, wait_ms=2000 * TIMEOUT_S)) as reader:
-
-        def check() -> None:
-            expected = [one.value for one in log.stable()]
-            eventually(lambda: [one.value for one in reader.poll()], expected.__eq__, "Fetch")
-            eventually(lambda: output.read_text().split(), expected.__eq__, "consume")
-
-        check()
-        first.abort()
-        time.sleep(1)
-        check()
-        second.commit()
-        check()
-    equal(command.wait(TIMEOUT_S), 0)

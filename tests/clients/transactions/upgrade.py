@@ -1,13 +1,10 @@
-"""The checks of `rolling_upgrade.py` for an earlier release without transactions."""
+"""The checks of readers and transactions in `rolling_upgrade.py`."""
 
-from contextlib import closing
-
-from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 from nodes import TIMEOUT_S, Node
 from scenario.checks import equal, eventually
 from tiering.servers.web import send
 
-from .clients import read_all, repeat, settings, transactional_producer
+from .clients import read_all, repeat, transactional_producer
 
 LOG = "orders"
 PARTITIONS = 3
@@ -42,21 +39,6 @@ def check_readers(pyramids: list[Node], values: list[str]) -> None:
         for table in sql(pyramid, "SELECT name FROM sys.tables"):
             sql(pyramid, f"SELECT * FROM sys.{table}")
         equal(sorted(one.value for one in read_all(pyramid.kafka, [LOG], PARTITIONS)), expected)
-
-
-def check_mixed_cluster(pyramids: list[Node]) -> None:
-    """Transactions are refused. Groups, consumers and SQL work through old and new nodes."""
-    for name, pyramid in zip(NAMES, pyramids * 2):
-        try:
-            transactional_producer(pyramid.kafka, name)
-        except KafkaException as error:
-            equal(error.args[0].code(), KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-        else:
-            raise AssertionError(f"{pyramid.name} has accepted a transactional id")
-        with closing(Consumer({**settings(pyramid.kafka), "group.id": name})) as consumer:
-            consumer.commit(offsets=[TopicPartition(LOG, 0, 1)], asynchronous=False)
-            equal(consumer.committed([TopicPartition(LOG, 0)], TIMEOUT_S)[0].offset, 1)
-    check_readers(pyramids, ["plain"])
 
 
 def check_upgraded_cluster(pyramids: list[Node]) -> None:

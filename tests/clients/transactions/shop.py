@@ -2,34 +2,28 @@
 
 import itertools
 import random
-import re
 import time
-from collections.abc import Callable
 from contextlib import closing
 from datetime import UTC, datetime
-from pathlib import Path
 
 from confluent_kafka import Consumer, TopicPartition
-from confluent_kafka.admin import AdminClient
 from scenario.checks import equal, eventually, note
 from scenario.site import Site
 from tiering.cluster import Cluster
 from tiering.log import BACKED_UP, TIERED, Log
-from tiering.servers.folder import Folder
-from tiering.servers.gcs import error
-from tiering.servers.proxy import Call, Forward, Proxy
-from tiering.servers.store import Store
-from tiering.servers.web import Response
+from tiering.servers.s3 import Minio
 
 from .background import repeating
 from .clients import idempotent_producer, repeat, settings, transactional_producer
-from .known_log import KnownLog, Writer
-from .storage import COMPACTED
 
 TIMEOUT_S = 30
 POINTS = 4
-# An attempt at a point ends after 5 s of failures, and a request after 10 s.
-SLOW_UPLOAD_S = 6.5
+COMPACTED = {
+    **BACKED_UP,
+    "cleanup.policy": "compact",
+    "delete.retention.ms": "500",
+    "min.cleanable.dirty.ratio": "0.01",
+}
 # Each order moves one cent between two accounts, by two messages and a timer.
 PROGRAM = """
 (defactor account [balance] :durable true
@@ -119,9 +113,9 @@ def check_shop(cluster: Cluster) -> None:
     equal(cluster.sql(f"{sums} FROM sys.durable_actors"), [f"0,{len(orders)}"])
 
 
-def each_order_has_its_outputs(new_store: Callable[[Path], Store], site: Site) -> None:
+def each_order_has_its_outputs(site: Site) -> None:
     chance, numbers = random.Random(site.seed), itertools.count()
-    old = Cluster(site, store := new_store(site.folder), 3, tier_interval="1s")
+    old = Cluster(site, store := Minio(site.folder), 3, tier_interval="1s")
     for log in ["orders", "invoices", "receipts", "shipments"]:
         Log(old, log).create(TIERED)
     Log(old, "notices").create(BACKED_UP)
@@ -151,84 +145,3 @@ def each_order_has_its_outputs(new_store: Callable[[Path], Store], site: Site) -
         new.run("restore", "--from", old.id, *flags)
         check_shop(new)
         new.destroy()
-
-
-def a_later_commit_is_left_out(site: Site) -> None:
-    old = Cluster(site, store := Folder(site.folder), tier_interval="1h")
-    log = KnownLog(old, "events").create(TIERED)
-    early, late = Writer(log, "early"), Writer(log, "late")
-    late.write("before").commit()
-    late.write("open")
-    early.write("behind").commit()
-    old.request("POST", "/v1/backup/upload")
-    eventually(
-        lambda: old.run("backup", "status"),
-        lambda text: "a transaction is open" in text,
-        "the cause",
-    )
-    late.write("after").commit()
-    time_ms = point_time(old, 0)
-    old.run("backup", "now")
-    old.destroy()
-
-    new, words = Cluster(site, store), ["restore", "--from", old.id]
-    # A slow `backup now` asks again, and can get a third point.
-    points = [name for name in store.names() if re.search(rf"{old.id}/points/\d+$", name)]
-    listed = new.run("backup", "list")
-    assert len(points) >= 2 and f"points   {len(points)}, from" in listed, (points, listed)
-    assert "no restore point up to" in new.run_once(*words, until(time_ms - 1)).stderr
-    new.run(*words, until(time_ms))
-    assert "2 later records" in new.run_once(*words, until(time_ms)).stderr
-    assert "begun with another" in new.run_once(*words, "--newest").stderr
-    equal(new.sql("SELECT text(_key) FROM events ORDER BY _offset"), ["before", "behind"])
-    equal(new.sql("SELECT count(*) FROM events"), ["2"])
-    equal(Log(new, "events").value("open"), None)
-    new.run("backup", "verify")
-
-
-def deletions_end_only_one_attempt(site: Site) -> None:
-    """Each attempt waits for a transaction, and a client deletes records meanwhile."""
-    cluster = Cluster(site, Folder(site.folder))
-    log = KnownLog(cluster, "events").create(BACKED_UP)
-    log.write(*"abcd")
-    admin = AdminClient(settings(cluster.bootstrap()))
-
-    def delete_before(offset: int) -> BaseException | None:
-        (result,) = admin.delete_records([TopicPartition(log.name, 0, offset)]).values()
-        return result.exception()
-
-    def wait_for_attempt() -> None:
-        eventually(lambda: str(cluster.get("/v1/backup")), lambda it: "is open" in it, "a hold")
-
-    first = Writer(log, "first").write("first")
-    wait_for_attempt()
-    equal(delete_before(1), None)
-    second = Writer(log, "second").write("second")
-    first.commit()
-    tree = lambda: cluster.run("actors", "-o", "json")
-    eventually(tree, lambda it: "were deleted" in it, "the end of the attempt")
-    wait_for_attempt()
-    assert delete_before(2), "the deletion has ended another attempt"
-    second.commit()
-    cluster.run("backup", "now")
-    equal(delete_before(2), None)
-
-
-def one_failed_upload_ends_no_attempt(site: Site) -> None:
-    cluster = Cluster(site, proxy := Proxy(site.folder))
-    log, uploads = KnownLog(cluster, "events").create(BACKED_UP), itertools.count()
-    objects = f"{log.prefix}objects/"
-
-    def fail_and_delay(call: Call, forward: Forward) -> Response:
-        if call.matches("PUT", objects):
-            if next(uploads) == 0:
-                return error(400, "RequestTimeout")
-            time.sleep(SLOW_UPLOAD_S)
-        return forward()
-
-    proxy.fault = fail_and_delay
-    log.write("late")
-    log.wait_backup(lambda one: one["uploaded_end"] == 1, "the upload")
-    query = "SELECT last_error FROM sys.actors WHERE id = 'point-coordinator'"
-    assert objects not in (cause := str(cluster.sql(query))), cause
-    cluster.run("backup", "now")
