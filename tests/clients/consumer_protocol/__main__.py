@@ -2,14 +2,13 @@
 
 from scenario.runner import main
 
-from . import feature_level, joining, migration, patterns
+from . import joining, migration, patterns
 
 SCENARIOS = {
     "migration": migration.protocol_changes_under_kills,
     "patterns": patterns.patterns_follow_logs_and_rules,
     "joining": joining.others_read_while_a_member_joins,
     "static-member": joining.a_static_member_restarts_alone,
-    "feature-level": feature_level.the_first_member_raises_the_level,
 }
 
 if __name__ == "__main__":

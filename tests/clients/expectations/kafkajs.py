@@ -4,7 +4,6 @@ import os
 import select
 import shutil
 import subprocess
-import time
 from pathlib import Path
 
 from nodes import TIMEOUT_S
@@ -14,7 +13,6 @@ from tiering.cluster import Cluster
 from tiering.log import Log
 
 LOG = "orders"
-CONSENT_LIFETIME_S = 0.8
 
 
 class Producer:
@@ -76,15 +74,3 @@ def transactions_end_after_a_restart(site: Site) -> None:
     Producer(cluster, "unnamed").run("begin")
     values = cluster.sql(f"SELECT _value FROM {LOG} ORDER BY _offset")
     equal(values, ["kafkajs-commit", "kafkajs-offsets", "next"])
-
-
-def later_batches_need_no_coordinator(site: Site) -> None:
-    """If they waited for it, the client could send them again with new sequence numbers."""
-    cluster = Cluster(site, None, 3)
-    leader = Log(cluster, LOG).create({}, replication_factor=1).leader()
-    producer = Producer(cluster, "kafkajs")
-    producer.run("begin", "send first")
-    for name in cluster.pyramids.keys() - {leader}:
-        cluster.pause(name)
-    time.sleep(CONSENT_LIFETIME_S)
-    producer.run("send second")

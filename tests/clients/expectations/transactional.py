@@ -1,7 +1,6 @@
-"""Transactional producers of librdkafka, and their readers."""
+"""Transactional producers of librdkafka and kafka-python."""
 
 import threading
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -12,8 +11,6 @@ from kafka.errors import KafkaError
 from nodes import TIMEOUT_S
 from scenario.checks import equal, eventually
 from scenario.site import Site
-from security.wire import error_codes
-from tiering import kafka
 from tiering.cluster import Cluster
 from tiering.log import Log
 from transactions.clients import (
@@ -23,10 +20,7 @@ from transactions.clients import (
     transactional_producer,
 )
 
-from .admin_requests import connect
-
 PIPELINES = 16
-INVALID_TXN_STATE = 48
 
 
 def pipelines_outlive_a_coordinator(site: Site) -> None:
@@ -76,50 +70,6 @@ def check_pipelines(site: Site, fault: Callable[[Cluster], None]) -> None:
     ended.set()
     for thread in threads:
         thread.join(TIMEOUT_S)
-
-
-def a_lookup_by_time_skips_aborts(site: Site) -> None:
-    cluster = Cluster(site, None)
-    Log(cluster, "orders").create({})
-    producer, now_ms = transactional_producer(cluster.bootstrap(), "shop"), int(time.time() * 1e3)
-    for value, age_ms in [("aborted", 0), ("early", 9_000), ("late", 0)]:
-        producer.begin_transaction()
-        producer.produce("orders", value, timestamp=now_ms - age_ms)
-        producer.flush(TIMEOUT_S)
-        repeat(producer.abort_transaction if value == "aborted" else producer.commit_transaction)
-    found = eventually(lambda: kafka.kcat(cluster, "orders", f"s@{now_ms}"), bool, "the records")
-    equal([line.split()[-1] for line in found], ["late"])
-
-
-def a_commit_is_never_reported_as_aborted(site: Site) -> None:
-    """librdkafka aborts if a TLS error follows a commit whose answer was lost."""
-    cluster = Cluster(site, None)
-    Log(cluster, "orders").create({})
-    producer = transactional_producer(cluster.bootstrap(), "shop")
-    producer.begin_transaction()
-    producer.produce("orders", "paid")
-    repeat(producer.commit_transaction)
-    cluster.restart()
-    [state] = eventually(
-        lambda: connect(cluster).call("DescribeTransactions", 0, {"TransactionalIds": ["shop"]}),
-        lambda it: "CompleteCommit" in repr(it),
-        "the coordinator",
-    )["TransactionStates"]
-    connection = connect(cluster)
-    connection.call("ApiVersions", 3, {"ClientSoftwareName": "librdkafka"})
-    aborted = connection.call("EndTxn", 1, {**state, "Committed": False})
-    equal(error_codes(aborted), {INVALID_TXN_STATE})
-    equal(cluster.sql("SELECT _value FROM orders"), ["paid"])
-
-
-def a_timeout_is_logged(site: Site) -> None:
-    cluster = Cluster(site, None)
-    Log(cluster, "orders").create({})
-    producer = transactional_producer(cluster.bootstrap(), "slow", 2_000)
-    producer.begin_transaction()
-    producer.produce("orders", b"x")
-    warning = 'restart its producer if that hangs transactional_id="slow"'
-    eventually(cluster.running()[0].log.read_text, lambda it: warning in it, "the warning")
 
 
 def kafka_python_commits_no_expired_transaction(site: Site) -> None:

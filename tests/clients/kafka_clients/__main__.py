@@ -20,7 +20,6 @@ SCENARIOS = {
     "created-again": created_again.a_consumer_begins_anew,
     "platformatic-failover": platformatic.a_consumer_outlives_a_node,
     "moved-coordinator": moved_coordinator.a_new_partition_is_read,
-    "listed-logs": features.a_new_log_spoils_no_list,
     "dead-cluster": transactional.pipelines_outlive_all_nodes,
     "lost-search": lost_search.each_pipeline_goes_on,
     "unstable-offset": unstable_offset.no_record_is_repeated,

@@ -8,13 +8,14 @@ from contextlib import suppress
 from typing import BinaryIO
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from expectations.admin_requests import connect
 from nodes import TIMEOUT_S
 from scenario.checks import equal, eventually
 from scenario.site import Site
 from tiering.cluster import Cluster
 from tiering.log import Log
 from transactions.clients import LONG_TIMEOUT_MS, repeat, settings
+
+from .connection import connect
 
 HOST, LOG, LATE_GROUP = "127.0.0.1", "orders", "late-group"
 FIND_COORDINATOR, COORDINATOR_NOT_AVAILABLE = 10, 15

@@ -1,13 +1,14 @@
 """A group moves to another node between an assignment and the fetch of its offsets."""
 
 from confluent_kafka import Consumer, TopicPartition
-from expectations.admin_requests import connect
 from nodes import TIMEOUT_S
 from scenario.checks import equal, eventually
 from scenario.site import Site
 from tiering.cluster import Cluster
 from tiering.log import Log
 from transactions.clients import idempotent_producer, settings
+
+from .connection import connect
 
 GROUP, LOG = "readers", "events"
 

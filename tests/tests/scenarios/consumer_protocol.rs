@@ -1,6 +1,7 @@
 //! The scenarios of `tests/clients/consumer_protocol`.
 
 scenarios! { consumer_protocol
-    "needs namespaces": patterns, feature_level;
-    "needs namespaces and Node": migration, joining, static_member;
+    "needs namespaces": patterns;
+    "needs namespaces and Node": joining, static_member;
+    "soak: needs namespaces and Node": migration;
 }

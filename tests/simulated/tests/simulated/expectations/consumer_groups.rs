@@ -4,13 +4,14 @@ use super::classic_groups::{
     ClassicMember, GROUP, LOG, ask_group, commit, start_with_log, summary,
 };
 use super::{kill_coordinator, text};
-use kafka_protocol::messages::ConsumerGroupHeartbeatRequest;
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
+use kafka_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest};
 use pyralog_simulated::*;
 use pyralog_tests::kafka::topic;
 use serde_json::json;
 
 const UNKNOWN_MEMBER_ID: ErrorNumber = 25;
+const TOPIC_AUTHORIZATION_FAILED: ErrorNumber = 29;
 const UNSUPPORTED_VERSION: ErrorNumber = 35;
 const UNRELEASED_INSTANCE_ID: ErrorNumber = 111;
 const STALE_MEMBER_EPOCH: ErrorNumber = 113;
@@ -154,27 +155,43 @@ fn a_static_member_restarts_alone() {
 }
 
 #[test]
-fn a_pattern_follows_new_and_deleted_logs() {
+fn a_pattern_follows_logs_and_rules() {
     simulate(|| {
-        let cluster = Cluster::plan().start();
-        let [first, _] = ["eu-shop-1", "us-shop"].map(|name| cluster.log(name).create(&[]));
-        let mut member = Member::new(&cluster, "member");
+        let cluster = Cluster::plan().secure().start();
+        let [first, ..] =
+            ["eu-shop-1", "eu-secret", "us-shop"].map(|name| cluster.log(name).create(&[]));
+        let shop =
+            cluster.add_user("shop", "--consume --log eu-shop* --log us-shop --group readers");
+        let guest = cluster.add_user("guest", "--consume --log us-shop --group readers");
+        let mut member = Member::new(&shop, "member");
         member.state.subscribed_topic_names = Some(Vec::new());
         member.state.subscribed_topic_regex = Some(text("eu-.*"));
         let mut wait_for_logs = |logs: &[&str]| {
             member.settle(logs.len());
             let shares =
                 Vec::from_iter(logs.iter().map(|log| json!({ "log": log, "partitions": [0] })));
-            assert_eq!(
-                cluster.get(&format!("/v1/groups/{GROUP}"))["members"][0]["assigned"],
-                json!(shares)
-            );
+            let group = cluster.get("/v1/groups/readers");
+            let assigned =
+                Vec::from_iter(group["members"].items().iter().map(|member| &member["assigned"]));
+            assert_eq!(assigned, [&json!(shares)]);
         };
         wait_for_logs(&["eu-shop-1"]);
         cluster.log("eu-shop-2").create(&[]);
         wait_for_logs(&["eu-shop-1", "eu-shop-2"]);
         first.delete();
         wait_for_logs(&["eu-shop-2"]);
+
+        let mut refused = Member::new(&shop, "refused");
+        refused.state.subscribed_topic_names = Some(vec![topic("eu-secret")]);
+        assert_eq!(refused.heartbeat(), Err(TOPIC_AUTHORIZATION_FAILED));
+        wait_for_logs(&["eu-shop-2"]);
+        let describe =
+            ConsumerGroupDescribeRequest::default().with_group_ids(vec![text(GROUP).into()]);
+        let described = ask_group(&guest, 0, &describe, |response| response.groups[0].error_code);
+        assert_eq!(described.err(), Some(TOPIC_AUTHORIZATION_FAILED));
+
+        cluster.grant("shop", "--consume --log=eu-secret --group=readers");
+        wait_for_logs(&["eu-secret", "eu-shop-2"]);
     });
 }
 
