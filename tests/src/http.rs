@@ -1,8 +1,9 @@
 //! A minimal HTTP client.
 
+use crate::postgres::Socket;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
@@ -81,15 +82,35 @@ pub fn exchange(
 ) -> Result<HttpResponse> {
     let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
+    send(&mut stream, address, method, path, headers, body)?;
+    receive(&mut stream)
+}
+
+/// Sends the request of `exchange` on any connection to `address`, such as one with TLS.
+pub fn send(
+    stream: &mut dyn Write,
+    address: SocketAddr,
+    method: &str,
+    path: &str,
+    headers: &str,
+    body: Option<String>,
+) -> Result<()> {
     let body = body.unwrap_or_default();
-    write!(
-        stream,
+    let request = format!(
         "{method} {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n{headers}content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
-    )?;
+    );
+    Ok(stream.write_all(request.as_bytes())?)
+}
+
+/// Reads the response to `send`, until the server closes the connection.
+pub fn receive(stream: &mut dyn Read) -> Result<HttpResponse> {
     let mut bytes = Vec::new();
-    stream.read_to_end(&mut bytes)?;
-    parse(&String::from_utf8_lossy(&bytes))
+    match stream.read_to_end(&mut bytes) {
+        // A server need not announce the end of TLS.
+        Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(error.into()),
+        _ => parse(&String::from_utf8_lossy(&bytes)),
+    }
 }
 
 fn parse(text: &str) -> Result<HttpResponse> {
@@ -116,7 +137,9 @@ fn unchunk(mut rest: &str) -> Option<String> {
 /// A persistent connection, for clients that send many requests.
 #[derive(Debug)]
 pub struct HttpConnection {
-    stream: BufReader<TcpStream>,
+    stream: BufReader<Box<dyn Socket>>,
+    /// Each line ends with CRLF.
+    headers: String,
 }
 
 impl HttpConnection {
@@ -125,7 +148,12 @@ impl HttpConnection {
         let stream = TcpStream::connect_timeout(&address, timeout)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(timeout))?;
-        Ok(HttpConnection { stream: BufReader::new(stream) })
+        Ok(HttpConnection::of(stream, ""))
+    }
+
+    /// Sends these headers with each request on any connection. Each line ends with CRLF.
+    pub fn of(socket: impl Socket + 'static, headers: &str) -> HttpConnection {
+        HttpConnection { stream: BufReader::new(Box::new(socket)), headers: headers.to_owned() }
     }
 
     /// Sends a POST request. The response must have a content length. After an error the
@@ -133,8 +161,9 @@ impl HttpConnection {
     pub fn post(&mut self, path: &str, body: &Value) -> Result<HttpResponse> {
         let body = body.to_string();
         let request = format!(
-            "POST {path} HTTP/1.1\r\nhost: tests\r\ncontent-type: application/json\r\n\
+            "POST {path} HTTP/1.1\r\nhost: tests\r\n{}content-type: application/json\r\n\
              content-length: {}\r\n\r\n{body}",
+            self.headers,
             body.len()
         );
         self.stream.get_mut().write_all(request.as_bytes())?;

@@ -1,6 +1,7 @@
 //! A minimal Kafka client on a blocking socket. A library encodes the messages.
 
 use crate::batch::{self, FetchedBatch};
+use crate::postgres::Socket;
 use anyhow::{Context, Result, ensure};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -67,7 +68,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// A connection.
 #[derive(Debug)]
 pub struct KafkaClient {
-    stream: TcpStream,
+    stream: Box<dyn Socket>,
     correlation: i32,
 }
 
@@ -116,7 +117,17 @@ impl KafkaClient {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(timeout))?;
         stream.set_write_timeout(Some(timeout))?;
-        Ok(KafkaClient { stream, correlation: 0 })
+        Ok(KafkaClient::of(stream))
+    }
+
+    /// A client on any connection, such as one with TLS.
+    pub fn of(socket: impl Socket + 'static) -> KafkaClient {
+        KafkaClient { stream: Box::new(socket), correlation: 0 }
+    }
+
+    /// The connection, for a test that reads or writes bytes.
+    pub fn stream(&mut self) -> &mut dyn Socket {
+        &mut *self.stream
     }
 
     /// Sends a request and waits for its response.

@@ -1,13 +1,21 @@
 //! A client of PostgreSQL's protocol that keeps values as the server has written them.
 
+use anyhow::{Result, bail};
 use bytes::{Buf, BufMut};
 use std::io::{BufReader, Read, Write};
 
 /// A connection, with or without TLS.
-pub trait Socket: Read + Write {}
-impl<T: Read + Write> Socket for T {}
+pub trait Socket: Read + Write + Send + Sync {}
+impl<T: Read + Write + Send + Sync> Socket for T {}
+
+impl std::fmt::Debug for dyn Socket {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Socket")
+    }
+}
 
 /// A session.
+#[derive(Debug)]
 pub struct Client(BufReader<Box<dyn Socket>>);
 
 /// All that the server has sent for a request.
@@ -32,6 +40,39 @@ impl Client {
         socket.write_all(&startup[1..]).ok()?;
         let mut client = Client::of(socket);
         client.receive().error.is_none().then_some(client)
+    }
+
+    /// `respond` gets the kind and the text of each request for authentication, and returns the bytes to send.
+    ///
+    /// # Errors
+    /// An error of the server begins with its SQLSTATE.
+    pub fn log_in_as(
+        socket: impl Socket + 'static,
+        user: &str,
+        mut respond: impl FnMut(u32, &str) -> Result<Vec<u8>>,
+    ) -> Result<Client> {
+        let startup = format!("\0\x03\0\0user\0{user}\0database\0postgres\0\0");
+        let (mut client, mut head) = (Client::of(socket), [0; 5]);
+        client.0.get_mut().write_all(&message(0, startup.as_bytes())[1..])?;
+        loop {
+            client.0.read_exact(&mut head)?;
+            let mut body = vec![0; (&head[1..]).get_u32() as usize - 4];
+            client.0.read_exact(&mut body)?;
+            match head[0] {
+                b'R' => {
+                    let reply = respond((&body[..]).get_u32(), str::from_utf8(&body[4..])?)?;
+                    client.0.get_mut().write_all(&reply)?;
+                }
+                b'E' => bail!("{}", report(&body)),
+                b'Z' => return Ok(client),
+                _ => {}
+            }
+        }
+    }
+
+    /// The connection, for a test that reads or writes single messages.
+    pub fn stream(&mut self) -> &mut BufReader<Box<dyn Socket>> {
+        &mut self.0
     }
 
     /// A session on a connection that has logged in already.

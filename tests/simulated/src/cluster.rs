@@ -1,9 +1,11 @@
 //! The nodes of a cluster: their start, their faults and their files.
 
+use crate::security::ClientIdentity;
 use crate::{Bucket, JsonValue, eventually, network, new_folder, note};
 use pyralog_tests::node::{NodePlan, READY_TIMEOUT, Role, ServerProcess};
-use pyralog_tests::{http, ports};
+use pyralog_tests::ports;
 use rustix::process::Signal;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -11,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 /// The name of the Obelisk. The Pyramids are `pyramid-1`, `pyramid-2` and so on.
 pub const OBELISK: &str = "obelisk-1";
+const SECURE: &str = "--secure";
 
 /// A cluster that has not started yet. Its nodes have the product's default settings, with these exceptions:
 /// partitions stay where they were created, and a bucket gets its uploads after 200 ms.
@@ -35,6 +38,11 @@ impl ClusterPlan {
     pub fn bucket(mut self, bucket: &Bucket) -> ClusterPlan {
         self.settings.entry("tier_interval".into()).or_insert("200ms".into());
         ClusterPlan { bucket: Some(bucket.clone()), ..self }
+    }
+
+    /// All nodes demand logins. The clients of the cluster use TLS, and log in as `admin`.
+    pub fn secure(self) -> ClusterPlan {
+        self.argument(SECURE)
     }
 
     /// Sets a key of `[pyramid]` on all Pyramids.
@@ -64,12 +72,9 @@ impl ClusterPlan {
         let obelisk = self.has_own_obelisk.then(|| ClusterNode::new(NodePlan::obelisk(&folder)));
         let nodes =
             Mutex::new(obelisk.map(|node| (OBELISK.to_owned(), node)).into_iter().collect());
-        let cluster = Cluster(Arc::new(SharedCluster {
-            folder,
-            plan: Mutex::new(self),
-            nodes,
-            id: OnceLock::new(),
-        }));
+        let shared =
+            Arc::new(SharedCluster { folder, plan: Mutex::new(self), nodes, id: OnceLock::new() });
+        let cluster = Cluster { shared, identity: ClientIdentity::default() }.as_owner();
         (0..pyramids).for_each(|_| _ = cluster.plan_pyramid());
         cluster
     }
@@ -77,7 +82,10 @@ impl ClusterPlan {
 
 /// Clones are the same cluster, so a test can give one to each of its threads. A method panics if it fails.
 #[derive(Clone)]
-pub struct Cluster(Arc<SharedCluster>);
+pub struct Cluster {
+    shared: Arc<SharedCluster>,
+    pub(crate) identity: ClientIdentity,
+}
 
 struct SharedCluster {
     folder: PathBuf,
@@ -118,7 +126,7 @@ impl Cluster {
     }
 
     fn nodes(&self) -> MutexGuard<'_, BTreeMap<String, ClusterNode>> {
-        self.0.nodes.lock().unwrap()
+        self.shared.nodes.lock().unwrap()
     }
 
     #[track_caller]
@@ -126,19 +134,25 @@ impl Cluster {
         action(self.nodes().get_mut(name).unwrap_or_else(|| panic!("no node is named {name}")))
     }
 
+    pub(crate) fn is_secure(&self) -> bool {
+        self.shared.plan.lock().unwrap().arguments.iter().any(|argument| argument == SECURE)
+    }
+
     /// The folder with the data directories and the file `cookie`.
     pub fn folder(&self) -> &Path {
-        &self.0.folder
+        &self.shared.folder
     }
 
     /// The id of the cluster.
     pub fn id(&self) -> &str {
-        self.0.id.get_or_init(|| self.get("/v1/status")["cluster"].text().to_owned())
+        self.shared
+            .id
+            .get_or_init(|| self.as_owner().get("/v1/status")["cluster"].text().to_owned())
     }
 
     /// The bucket of its plan.
     pub fn bucket(&self) -> Bucket {
-        self.0.plan.lock().unwrap().bucket.clone().expect("the cluster has a bucket")
+        self.shared.plan.lock().unwrap().bucket.clone().expect("the cluster has a bucket")
     }
 
     /// The start of the names of its objects in the bucket. It ends with a slash.
@@ -187,7 +201,7 @@ impl Cluster {
 
     /// Sets a key of `[pyramid]` for the next start of each Pyramid.
     pub fn set(&self, key: &str, value: impl ToString) {
-        self.0.plan.lock().unwrap().settings.insert(key.to_owned(), value.to_string());
+        self.shared.plan.lock().unwrap().settings.insert(key.to_owned(), value.to_string());
     }
 
     /// Changes the plan of a node for its next starts. Its own variables override the settings of the cluster.
@@ -221,7 +235,7 @@ impl Cluster {
     #[track_caller]
     pub fn spawn(&self, name: &str, arguments: &[&str]) {
         note(format_args!("{name} starts {}", arguments.join(" ")));
-        let (shared, mut plan) = (self.0.plan.lock().unwrap().clone(), self.node(name));
+        let (shared, mut plan) = (self.shared.plan.lock().unwrap().clone(), self.node(name));
         if plan.role != Role::Obelisk {
             let bucket = shared.bucket.iter().flat_map(|bucket| bucket.settings(name));
             let own = bucket.chain([("sql_addr", self.sql_address(name).to_string())]);
@@ -258,7 +272,7 @@ impl Cluster {
         for name in &running {
             let seen_up = || {
                 let response =
-                    http::get(self.node(name).http(), "/v1/nodes").unwrap().json().unwrap();
+                    self.as_owner().request_at(name, "GET", "/v1/nodes", Value::Null).ok();
                 let up = response["nodes"].items().iter().filter(|node| node["up"] == true);
                 up.map(|node| node["name"].text().to_owned()).collect::<Vec<_>>()
             };

@@ -56,12 +56,20 @@ impl Cluster {
     /// A new connection to the Kafka listener of a node, for single requests.
     #[track_caller]
     pub fn kafka_at(&self, node: &str) -> KafkaClient {
-        self.connect_kafka(self.node(node).kafka()).expect("the node accepts connections")
+        self.try_kafka_at(node).expect("the node accepts connections")
+    }
+
+    /// Like `kafka_at`, where the connection or its login may fail.
+    #[track_caller]
+    pub fn try_kafka_at(&self, node: &str) -> Result<KafkaClient> {
+        self.connect_kafka(self.node(node).kafka())
     }
 
     fn connect_kafka(&self, address: SocketAddr) -> Result<KafkaClient> {
         // A request of these clients lets a node wait for 30 s.
-        KafkaClient::connect_within(address, 35 * SECOND)
+        let mut client = KafkaClient::of(self.connect(address, 35 * SECOND)?);
+        self.log_in_kafka(&mut client)?;
+        Ok(client)
     }
 
     /// Sends a request to the leader of a partition. `ask` returns the error code and the result. After [`PATIENCE`],
@@ -123,7 +131,8 @@ impl Cluster {
         found.expect("a running node must be the coordinator")
     }
 
-    /// Asks one of the running Pyramids for a node, which must run, too.
+    /// Asks one of the running Pyramids for a node, which must run, too. The owner asks, so that a user without
+    /// the right gets the error of its own request.
     fn find_running(
         &self,
         attempt: usize,
@@ -131,8 +140,7 @@ impl Cluster {
     ) -> Result<String> {
         let running = self.running();
         ensure!(!running.is_empty(), "no Pyramid runs");
-        let address =
-            find(&mut self.connect_kafka(self.node(&running[attempt % running.len()]).kafka())?)?;
+        let address = find(&mut self.as_owner().try_kafka_at(&running[attempt % running.len()])?)?;
         let found = running.into_iter().find(|name| self.node(name).kafka() == address);
         found.with_context(|| format!("the node at {address} does not run"))
     }

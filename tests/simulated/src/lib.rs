@@ -23,6 +23,7 @@
 //! |---|---|
 //! | [`Cluster`], [`Log`], [`KnownLog`] | nodes, commands and HTTP requests; no call is repeated unless its name says so |
 //! | [`Producer`], [`Cluster::consume`] | Kafka clients, which repeat a request where Kafka's own clients do |
+//! | [`ClusterPlan::secure`], [`Cluster::as_user`] | TLS and logins of commands and all clients |
 //! | [`disks`] | real files in a temporary folder; a test can hold or fail single requests, and limit the space |
 //! | [`Bucket`] | a server of S3 in memory; a test can hold or fail single requests |
 //! | [`network`] | the links between the nodes, with cuts and delays; they have neither TLS nor ractor_cluster |
@@ -48,6 +49,7 @@ mod kafka;
 mod known_log;
 mod log;
 mod requests;
+mod security;
 
 pub use bucket::{Bucket, BucketCall, BucketFault, StoredObject};
 pub use cluster::{Cluster, ClusterPlan, OBELISK};
@@ -62,6 +64,7 @@ pub use network::Network;
 pub use process::{NodeAdjustment, adjust_nodes};
 pub use pyralog_scheduler::{elapsed, step_wall_clock};
 pub use requests::{ApiResponse, JsonValue};
+pub use security::{ClientCertificate, PASSWORD, PasswordMechanism};
 pub use world::{
     MILLISECOND, MINUTE, PATIENCE, SECOND, advance, disks, eventually, network, note, now_ms,
     simulate, wait_until,

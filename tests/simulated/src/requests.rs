@@ -1,8 +1,10 @@
 //! Commands and HTTP requests to a cluster. None is repeated unless its name says so.
 
-use crate::{Cluster, eventually, note};
+use crate::{Cluster, PATIENCE, eventually, note};
+use anyhow::Result;
 use pyralog_tests::binary::{self, FinishedCommand, RunningCommand};
-use pyralog_tests::http;
+use pyralog_tests::http::{self, HttpResponse};
+use pyralog_tests::postgres::Socket;
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -77,10 +79,10 @@ impl ApiResponse {
 impl Cluster {
     /// A command for the running Pyramids, to which a test can add variables.
     pub fn command(&self, words: &[&str]) -> Command {
-        let servers =
-            self.running().into_iter().map(|name| format!("http://{}", self.node(&name).http()));
+        let servers = self.running().into_iter().map(|name| self.url(&name));
         let mut command = binary::command(words);
         command.env("PYRALOG_SERVER", servers.collect::<Vec<_>>().join(","));
+        command.envs(self.login_variables());
         command
     }
 
@@ -136,10 +138,40 @@ impl Cluster {
         self.run(&["sql", "-o", "csv", query]).lines().skip(1).map(str::to_owned).collect()
     }
 
+    /// Sends a request with any body, and returns the connection with its response. Each line of `headers` ends with CRLF.
+    #[track_caller]
+    pub fn send_http(
+        &self,
+        node: &str,
+        method: &str,
+        path: &str,
+        headers: &str,
+        body: Option<String>,
+    ) -> Result<Box<dyn Socket>> {
+        let login = self.authorization().map(|value| format!("authorization: {value}\r\n"));
+        let (address, headers) = (self.node(node).http(), login.unwrap_or_default() + headers);
+        let mut stream = self.connect(address, PATIENCE)?;
+        http::send(&mut stream, address, method, path, &headers, body)?;
+        Ok(stream)
+    }
+
+    /// Like `send_http`, and reads the response as text.
+    #[track_caller]
+    pub fn exchange_http(
+        &self,
+        node: &str,
+        method: &str,
+        path: &str,
+        headers: &str,
+        body: Option<String>,
+    ) -> Result<HttpResponse> {
+        http::receive(&mut self.send_http(node, method, path, headers, body)?)
+    }
+
     /// Sends a request to this node. A null `body` stands for none.
     pub fn request_at(&self, node: &str, method: &str, path: &str, body: Value) -> ApiResponse {
         let body = (!body.is_null()).then(|| body.to_string());
-        let response = match http::request(self.node(node).http(), method, path, body) {
+        let response = match self.exchange_http(node, method, path, "", body) {
             Ok(response) => {
                 let documents = serde_json::Deserializer::from_str(&response.body).into_iter();
                 let documents = documents
@@ -188,7 +220,7 @@ impl Cluster {
     /// The sum of all series of a metric on this node.
     #[track_caller]
     pub fn metric_at(&self, node: &str, name: &str) -> f64 {
-        let text = http::get(self.node(node).http(), "/metrics").unwrap().body;
+        let text = self.exchange_http(node, "GET", "/metrics", "", None).unwrap().body;
         let series = text
             .lines()
             .filter_map(|line| line.strip_prefix(name).filter(|rest| rest.starts_with([' ', '{'])));

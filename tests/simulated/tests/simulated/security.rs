@@ -1,0 +1,3 @@
+//! TLS, logins, rules, quotas and the audit log.
+
+mod clients;
