@@ -1,0 +1,14 @@
+//! Share groups, which use a log as a queue.
+
+mod group;
+mod jobs;
+
+mod commands;
+mod epochs;
+mod faults;
+mod kinds_of_logs;
+mod memory;
+mod restores;
+mod rights;
+mod rollbacks;
+mod share_consumers;
