@@ -14,6 +14,7 @@ from .cluster import (
     ROWS_FROM_FILES,
     Connection,
     connect,
+    rows,
     rows_or_none,
     start,
     wait_for_files,
@@ -54,10 +55,7 @@ def all_ways_agree(seed: int, site: Site) -> None:
             connections, random = [connect(node) for node in cluster.running()], Random(seed)
             for number in range(QUERIES):
                 query, connection = queries.query(random), connections[number % pyramids]
-                found = eventually(
-                    lambda: rows_or_none(connection, query), lambda it: it is not None, query
-                )
-                compare(query, found or [], events.expected(query, "true"))
+                compare(query, rows(connection, query), events.expected(query, "true"))
             assert all(
                 bool(node.metric(ROWS_FROM_FILES)) == has_files for node in cluster.running()
             )

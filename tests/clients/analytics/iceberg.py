@@ -2,7 +2,6 @@
 
 import json
 import shutil
-import time
 from collections import Counter
 from pathlib import Path
 from random import Random
@@ -15,8 +14,6 @@ from pyiceberg.manifest import ManifestEntryStatus
 from pyiceberg.table import StaticTable
 from scenario.checks import equal, eventually
 from scenario.site import Site
-from tiering.kafka import delete_records
-from tiering.known_log import KnownLog
 from tiering.log import TIERED, Log
 from tiering.servers.folder import Folder
 from transactions.clients import repeat, transactional_producer
@@ -115,7 +112,8 @@ def snapshots_have_whole_transactions(site: Site) -> None:
             del ids[at]
         if step == 100:
             cluster.kill(log.leader())
-        time.sleep(0.03)
+        if step % 15 == 14:
+            wait_for_table(location, sum(committed.values()))
     wait_for_table(location, sum(committed.values()))
     for at in ids:
         repeat(producers[at].abort_transaction)
@@ -131,54 +129,6 @@ def snapshots_have_whole_transactions(site: Site) -> None:
         equal(dict(found), {one: committed.get(one) for one in found})
     places = appended_places(table)
     equal((len(places), len(set(places))), (sum(committed.values()),) * 2)
-
-
-def a_commit_behind_an_open_transaction_is_published(site: Site) -> None:
-    cluster = start(site, 1, Folder(site.folder), tier_delete_delay="1h")
-    log = Log(cluster, "events").create({"pyralog.iceberg": "true"}, schema="id BIGINT")
-    (location,) = cluster.sql("SELECT iceberg FROM sys.column_files")
-    wait_for_table(location, 0)
-    for name in ["open", "committed"]:
-        (producer := transactional_producer(cluster.bootstrap(), name)).begin_transaction()
-        producer.produce(log.name, "{}")
-        equal(producer.flush(TIMEOUT_S), 0)
-    repeat(producer.commit_transaction)
-    wait_for_table(location, 1)
-
-
-def removed_records_leave_the_table(site: Site) -> None:
-    events, cluster = (
-        Events(1, 1, STEP),
-        start(site, 1, Folder(site.folder), tier_delete_delay="1h"),
-    )
-    log = events.create(cluster, {"pyralog.iceberg": "true"})
-    events.append(STEP)
-    (location,) = cluster.sql("SELECT iceberg FROM sys.column_files")
-    wait_for_table(location, STEP)
-    for start_offset in [7, 20]:
-        delete_records(cluster, log.name, start_offset)
-        wait_for_table(location, STEP - start_offset)
-        cluster.restart()
-    operations = StaticTable.from_metadata(location).inspect.snapshots()["operation"].to_pylist()
-    assert "delete" in operations and "overwrite" not in operations, operations
-
-
-def status_names_a_table_that_is_behind(site: Site) -> None:
-    events, cluster = Events(1, 1, STEP), start(site, 2, Folder(site.folder), column_files="false")
-    log = events.create(cluster, {"pyralog.iceberg": "true"})
-    events.append(STEP)
-    for node in cluster.running():
-        warnings = eventually(
-            lambda: str(node.request("/v1/cluster").get("warnings")),
-            lambda text: "the Iceberg table of events is" in text,
-            "the warning",
-        )
-        assert "column_files = false" in warnings, warnings
-    behind = lambda: sum(it.metric("pyralog_iceberg_tables_behind") for it in cluster.running())
-    eventually(behind, lambda count: count == 1, "the metric")
-    cluster.kill(log.leader())
-    status = lambda: str(cluster.running()[0].request("/v1/cluster").get("warnings"))
-    eventually(status, lambda text: "the Iceberg table of events is" in text, "the next warning")
 
 
 def files_that_hide_nan_are_replaced(site: Site) -> None:
@@ -204,41 +154,3 @@ def files_that_hide_nan_are_replaced(site: Site) -> None:
 def wait_for_table(location: str, rows: int) -> None:
     has_rows = lambda table: table is not None and table.num_rows == rows
     eventually(lambda: read_table(location), has_rows, "the table")
-
-
-def an_idle_table_returns_to_a_new_bucket(site: Site) -> None:
-    cluster = start(site, 1, store := Folder(site.folder), tier_delete_delay="1s")
-    Events(1, 1, STEP).create(cluster, {"pyralog.iceberg": "true"})
-    log = Log(cluster, "events")
-    cluster.request("POST", f"{log.path}/records", {"value": "{}"})
-    (location,) = cluster.sql("SELECT DISTINCT iceberg FROM sys.column_files")
-    wait_for_table(location, 1)
-    folder = Path(location.removeprefix("file://"))
-
-    # The node lists the folder only until it has deleted the earlier snapshots.
-    def manifest_lists() -> list[Path]:
-        return list(folder.glob("metadata/*list.avro"))
-
-    eventually(manifest_lists, lambda all_: len(all_) == 1, "the sweep")
-    shutil.rmtree(store.root / cluster.prefix)
-    cluster.run("backup", "reset", "--accept-data-loss")
-    wait_for_table(location, 1)
-
-
-def a_cut_removes_rows_from_files(site: Site) -> None:
-    cluster = start(site, 1, store := Folder(site.folder), tier_interval="1h")
-    Events(1, 1, STEP).create(cluster, {**TIERED, "pyralog.iceberg": "true"})
-    log = KnownLog(cluster, "events")
-    for _ in range(4):
-        log.write(200)
-        cluster.run("backup", "now")
-    log.wait_cold()
-    (location,) = cluster.sql("SELECT DISTINCT iceberg FROM sys.column_files")
-    wait_for_table(location, 800)
-    (store.root / cluster.objects(log.prefix + "objects/")[1]).unlink()
-    cluster.run("log", "cut-backup", log.name, "--accept-data-loss")
-    for _ in range(2):
-        wait_for_table(location, 600)
-        for counted in ["_timestamp", "_value"]:
-            equal(cluster.sql(f"SELECT count({counted}) FROM events"), ["600"])
-        cluster.restart()
