@@ -3,10 +3,13 @@
 use crate::cluster::Cluster;
 use crate::model::{KEYS, LogKind, PartitionModel, StoredRecord, decode_batches, key_name};
 use crate::report::{add, count, note, require};
+use crate::workload::kafka::TopicPartition;
 use crate::workload::reads::{self, answered};
 use crate::world::{Node, NodeProcess};
+use bytes::Bytes;
 use pyralog_model::{NodeNumber, Offset, PartitionId};
 use pyralog_partition::{KeyLookup, StoreHandle};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -221,6 +224,59 @@ async fn read_store(
     })
 }
 
+/// Invariant INDEX: the key index of each replica names each of these committed records, also if a
+/// newer record has its key, and also if it is only in the bucket.
+pub async fn check_every_key(
+    cluster: &Cluster,
+    id: PartitionId,
+    records: &[StoredRecord],
+) -> Result<(), String> {
+    let mut offsets_by_key = BTreeMap::<Bytes, Vec<Offset>>::new();
+    for StoredRecord { offset, key, .. } in records {
+        if let Some(key) = key {
+            offsets_by_key.entry(key.clone()).or_default().push(Offset(*offset));
+        }
+    }
+    for node in nodes_of(cluster, id).await? {
+        let process = node.process().ok_or("the node does not run")?;
+        let store = process.store().ok_or("the store is not open")?;
+        for (key, offsets) in &offsets_by_key {
+            let end = offsets.last().expect("the key has a record").plus(1);
+            let lookup = look_up_all(store.clone(), id, key.clone(), end);
+            let answer = process.call(|_| lookup).await.ok_or("no answer")?;
+            let (local, cold) = answer.map_err(|error| format!("{id} on {node}: {error}"))?;
+            for offset in offsets.iter().filter(|offset| !local.contains(offset)) {
+                require!(
+                    cold.iter().any(|candidates| candidates.contains(offset)),
+                    "the key index of {id} on {node} lacks {key:?} at offset {offset}"
+                );
+                count("checked cold keys");
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The offsets of a key on the disk, and where the index would search the bucket for it.
+async fn look_up_all(
+    store: StoreHandle,
+    id: PartitionId,
+    key: Bytes,
+    below: Offset,
+) -> Result<(Vec<Offset>, Vec<Range<Offset>>), Box<dyn std::error::Error + Send + Sync>> {
+    let log = store.partition(id).ok_or("it does not exist")?;
+    let deadline = store.clock().monotonic() + Duration::from_secs(2);
+    let lookup = KeyLookup { key, below, records_max: usize::MAX, bytes_max: usize::MAX, deadline };
+    let local = store.find(vec![(id, lookup.clone())]).await?.concat();
+    // The start may have moved during the search of the disk.
+    let below = below.min(log.bounds().0);
+    let cold = store.cold_candidates(id, KeyLookup { below, ..lookup }).await?;
+    if log.is_deleted() {
+        return Err("it was removed during the reads".into());
+    }
+    Ok((local.iter().map(|found| found.offset).collect(), cold))
+}
+
 /// Stops the clients. Then checks every replica and every read path against the model.
 pub async fn check_end_of_run(cluster: &Cluster) {
     cluster.is_ending.set(true);
@@ -276,6 +332,14 @@ pub async fn check_partition(cluster: &Cluster, model: &PartitionModel) {
     cluster.eventually(format_args!("all replicas of {model} are complete"), attempt).await;
     let attempt = async || check_all_reads(cluster, model).await;
     cluster.eventually(format_args!("{model} serves all reads"), attempt).await;
+    if model.kind.keeps_all() {
+        let attempt = async || {
+            let partition = TopicPartition(&model.log, model.id.partition.0);
+            let records = reads::fetch_from_leader(cluster, partition, 0).await?;
+            check_every_key(cluster, model.id, &records).await
+        };
+        cluster.eventually(format_args!("the replicas of {model} know all keys"), attempt).await;
+    }
 }
 
 async fn check_replicas(cluster: &Cluster, model: &PartitionModel) -> Result<(), String> {

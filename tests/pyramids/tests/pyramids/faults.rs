@@ -6,6 +6,7 @@ mod broken_chain;
 mod damage;
 mod lost_records;
 mod machines;
+mod missed_commit;
 mod operations;
 mod planner;
 mod recovery;
@@ -13,6 +14,7 @@ mod tier;
 
 pub use broken_chain::cut_during_sync;
 pub use lost_records::recover_with_loss;
+pub use missed_commit::miss_commit;
 pub use planner::configure_planner;
 pub use tier::{interrupt_request, run_tier_round};
 

@@ -57,6 +57,9 @@ async fn run_cluster(seed: u64) {
     if shape.has_bucket {
         faults::run_tier_round(&cluster).await;
     }
+    if shape.has_bucket && shape.has_transactions {
+        faults::miss_commit(&cluster).await;
+    }
     for _ in usize::from(shape.has_bucket)..=cluster.random.below(3) {
         cluster.random.sleep(0..1_000).await;
         faults::run_round(&cluster).await;

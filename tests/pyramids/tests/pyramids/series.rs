@@ -127,7 +127,7 @@ const BUGS: [ClusterBug; 6] = [
     ClusterBug::MirrorIgnoresPromotion,
 ];
 
-const BUCKET_COUNTS: [&str; 22] = [
+const BUCKET_COUNTS: [&str; 23] = [
     "bucket faults: errors",
     "bucket faults: hangs",
     "bucket faults: interrupted requests",
@@ -141,6 +141,7 @@ const BUCKET_COUNTS: [&str; 22] = [
     "bucket: uploaded objects",
     "checked backups of compacted logs",
     "checked cold fetches",
+    "checked cold keys",
     "checked cold lookups",
     "checked restore points",
     "checked restores",
@@ -176,12 +177,14 @@ const ACTOR_BUGS: [ClusterBug; 4] = [
     ClusterBug::TimersAreForgotten,
 ];
 
-const TRANSACTION_COUNTS: [&str; 11] = [
+const TRANSACTION_COUNTS: [&str; 13] = [
+    "checked cold keys",
     "checked fetches of transfers",
     "checked log points",
     "checked queries of transfers",
     "checked restore points with transfers",
     "checked snapshots of compacted logs",
+    "faults: missed commits of cold records",
     "queries of nodes that read column files",
     "queries of nodes that sent tasks",
     "transfers: abandoned",
@@ -190,7 +193,8 @@ const TRANSACTION_COUNTS: [&str; 11] = [
     "transfers: timed out",
 ];
 
-const TRANSACTION_BUGS: [ClusterBug; 10] = [
+const TRANSACTION_BUGS: [ClusterBug; 11] = [
+    ClusterBug::InventedAbortsAreBelieved,
     ClusterBug::LogPointHasOpenTransactions,
     ClusterBug::PointHasOpenTransactions,
     ClusterBug::QueryTakesNoPins,

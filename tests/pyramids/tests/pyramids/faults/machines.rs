@@ -82,6 +82,10 @@ impl Outage {
         Outage { node, kind, routes }
     }
 
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
     pub fn node_number(&self) -> NodeNumber {
         self.node.number().expect("the node has joined")
     }

@@ -11,7 +11,7 @@ use super::kafka::{self, TopicPartition};
 use super::reads::{self, kafka_error};
 use crate::bucket::take_log_point;
 use crate::cluster::Cluster;
-use crate::expectations::{nodes_of, read_replica};
+use crate::expectations::{check_every_key, nodes_of, read_replica};
 use crate::model::{LogKind, StoredRecord, key_name};
 use crate::report::{add, count, require};
 use crate::world::NodeProcess;
@@ -301,6 +301,11 @@ impl TransferModel {
             if replica.start == 0 {
                 require_all(&reader, found)?;
             }
+        }
+        // Each replica compacts `balances` by itself.
+        if partition != BALANCES {
+            let records = reads::fetch_from_leader(cluster, PARTITIONS[partition], 0).await?;
+            check_every_key(cluster, id, &records).await?;
         }
         Ok(())
     }
