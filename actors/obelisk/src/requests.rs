@@ -25,6 +25,8 @@ use std::time::Duration;
 
 /// The longest that a node may wait for a change of the directory.
 const LONG_POLL_MAX_MS: u32 = 30_000;
+/// A running Obelisk registers its first start within this time.
+const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ObeliskShared {
     pub(crate) async fn execute(&self, request: ObeliskRequest) -> ObeliskResult {
@@ -229,6 +231,9 @@ impl ObeliskShared {
         }
         // The directory of a follower may lack the last start of a node.
         self.group.confirm_leadership().await?;
+        if is_raise {
+            self.wait_for_registered_members().await;
+        }
         let directory = self.directory()?;
         directory.check_level(command)?;
         if let DirectoryCommand::RaiseLevel { level } = command {
@@ -237,6 +242,18 @@ impl ObeliskShared {
             }
         }
         Ok(())
+    }
+
+    /// In a new cluster, a Pyramid can ask before the Obelisks have registered. Their levels are unknown until then.
+    async fn wait_for_registered_members(&self) {
+        let stores =
+            Vec::from_iter(self.group.raft_state().members.iter().map(|state| state.member.store));
+        let mut directories = self.group.state().hub().watch();
+        let registered = directories.wait_for(|directory| {
+            stores.iter().all(|store| directory.node_of_store(*store).is_some())
+        });
+        // The caller's check names a member that is still missing.
+        let _ = tokio::time::timeout(REGISTRATION_TIMEOUT, registered).await;
     }
 
     /// An Obelisk must leave the consensus as well.

@@ -1,4 +1,5 @@
 //! What the Obelisks commit, and what a node reports when its Obelisk has failed.
 
 mod failures;
+mod new_clusters;
 mod wide_schemas;
