@@ -283,14 +283,14 @@ impl Producer {
                 None => KafkaClient::connect(self.shared.brokers[0]),
             };
             let Ok(client) = connected else {
-                thread::sleep(RETRY_INTERVAL);
+                crate::wait::pause(RETRY_INTERVAL);
                 continue;
             };
             match self.run_connection(client) {
                 Ok(()) => {}
                 // The connection broke, so all pending batches are sent again.
                 Err(error) if error.downcast_ref::<std::io::Error>().is_some() => {
-                    thread::sleep(RETRY_INTERVAL);
+                    crate::wait::pause(RETRY_INTERVAL);
                 }
                 Err(error) => return Err(error),
             }
@@ -342,7 +342,7 @@ impl Producer {
                     if self.stopping() {
                         return Ok(());
                     }
-                    thread::sleep(RETRY_INTERVAL);
+                    crate::wait::pause(RETRY_INTERVAL);
                     continue;
                 }
                 let answer = client.receive_produced()?;
@@ -357,7 +357,7 @@ impl Producer {
                 }
             }
             if self.search.is_some() {
-                thread::sleep(RETRY_INTERVAL);
+                crate::wait::pause(RETRY_INTERVAL);
                 return Ok(());
             }
             // The batches after a refused one are also refused, or are duplicates. All of them are
@@ -365,7 +365,7 @@ impl Producer {
             for _ in 0..in_flight {
                 client.receive_produced()?;
             }
-            thread::sleep(RETRY_INTERVAL);
+            crate::wait::pause(RETRY_INTERVAL);
         }
     }
 
@@ -382,7 +382,7 @@ impl Producer {
         let (answer, producer, epoch) = client.init_producer()?;
         if answer != code::NONE {
             self.count(answer)?;
-            thread::sleep(RETRY_INTERVAL);
+            crate::wait::pause(RETRY_INTERVAL);
             return Ok(false);
         }
         self.produced.sessions.push(producer);

@@ -83,12 +83,13 @@ fn consume(address: SocketAddr, wanted: &IssuedValue, shared: &Shared) -> Vec<u6
             Ok(values) => {
                 shared.received.fetch_add(values.len() as u64, Ordering::SeqCst);
                 all.extend(values);
+                crate::wait::pause(Duration::ZERO);
             }
             Err(refused) => {
                 let mut all = shared.refused.lock().expect("no consumer panics");
                 *all.entry(refused).or_default() += 1;
                 drop(all);
-                thread::sleep(RETRY_INTERVAL);
+                crate::wait::pause(RETRY_INTERVAL);
             }
         }
     }

@@ -107,7 +107,7 @@ fn write(address: SocketAddr, log: &str, shared: &Shared) -> Result<()> {
             code::NONE => shared.writes.lock().expect("no thread panics").push(write),
             refused => shared.fail(format!("a write was refused with {refused}")),
         }
-        thread::sleep(WRITE_INTERVAL);
+        crate::wait::pause(WRITE_INTERVAL);
     }
     Ok(())
 }
@@ -127,7 +127,7 @@ fn read(address: SocketAddr, log: &str, shared: &Shared) -> Result<()> {
             next = batch.base_offset + i64::from(batch.record_count);
             shared.read.store(next as u64, Ordering::SeqCst);
         }
-        thread::sleep(WRITE_INTERVAL);
+        crate::wait::pause(WRITE_INTERVAL);
     }
     Ok(())
 }

@@ -18,8 +18,10 @@
 //! - [`journal`]: a writer and a reader that record latencies.
 //! - [`timing`]: time limits that a busy machine can miss.
 //! - [`process`]: processor time and memory of a process.
+//! - [`commands`]: commands and the status of a cluster.
 //! - [`actors`]: the supervision tree.
-//! - [`programs`]: a client for Batuta programs. [`service`]: an HTTP service for their requests.
+//! - [`programs`]: a client for Batuta programs. [`dev_node`]: a node for them.
+//!   [`service`]: an HTTP service for their requests.
 //! - [`volume`]: file systems that can lose their power or fill up.
 //! - [`flights`]: the example data.
 //! - [`recordings`], [`mutation`]: recorded requests of Kafka clients, and mutations of them.
@@ -36,8 +38,10 @@ pub mod batch;
 pub mod binary;
 pub mod broker_search;
 pub mod checker;
+pub mod commands;
 pub mod counters;
 pub mod crc32c;
+pub mod dev_node;
 pub mod failover;
 pub mod flights;
 pub mod http;

@@ -148,7 +148,7 @@ impl Producer {
     fn run(mut self) -> ProducerHistory {
         while !self.stopping() {
             let Ok(client) = KafkaClient::connect(self.plan.address) else {
-                thread::sleep(RETRY_INTERVAL);
+                crate::wait::pause(RETRY_INTERVAL);
                 continue;
             };
             if self.produce(client).is_err() {
@@ -167,6 +167,7 @@ impl Producer {
     fn produce(&mut self, mut client: KafkaClient) -> Result<()> {
         let mut waiting = VecDeque::new();
         loop {
+            crate::wait::pause(Duration::ZERO);
             while waiting.len() < self.plan.in_flight && !self.stopping() {
                 waiting.push_back(self.send(&mut client)?);
                 self.shared.in_flight[self.number].store(waiting.len(), Ordering::SeqCst);
@@ -185,7 +186,7 @@ impl Producer {
                     .expect("no producer panics")
                     .entry(produced.code)
                     .or_default() += 1;
-                thread::sleep(RETRY_INTERVAL);
+                crate::wait::pause(RETRY_INTERVAL);
             }
         }
     }

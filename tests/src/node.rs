@@ -207,6 +207,10 @@ impl NodePlan {
             command.arg("--data-dir").arg(&self.data_dir);
             command.args(["--listen-addr".to_owned(), listen.to_string()]);
             command.args(["--http-addr".to_owned(), self.http().to_string()]);
+            if link.is_some() && !launcher::is_simulated() {
+                // The default port belongs to the user's own node.
+                command.env("PYRALOG_PYRAMID_SQL_ADDR", format!("127.0.0.1:{}", ports::free()));
+            }
             command.args(link.map(|link| format!("--link-addr={link}")));
         }
         command

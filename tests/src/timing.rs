@@ -1,11 +1,7 @@
 //! Time limits that a busy machine can miss.
 //!
-//! `.ci/test` repeats a test once, with the same seed, if nothing but such a limit has
-//! failed. A test therefore collects its missed limits and reports them last, after all checks of
-//! data have passed.
-
-/// `tests/runner/results.py` looks for this text.
-const MARK: &str = "only time limits were missed";
+//! A test of the soak collects its missed limits and reports them last. So its failure says whether all
+//! checks of data have passed.
 
 /// The time limits that a test has missed.
 #[derive(Debug, Default)]
@@ -26,6 +22,6 @@ impl TimeLimits {
     /// A limit was missed.
     #[track_caller]
     pub fn finish(self) {
-        assert!(self.0.is_empty(), "{MARK}:\n{}", self.0.join("\n"));
+        assert!(self.0.is_empty(), "only time limits were missed:\n{}", self.0.join("\n"));
     }
 }

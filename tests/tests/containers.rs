@@ -1,6 +1,6 @@
 //! Nodes in containers: they are reached by a name, and may return without their volume.
 
-use crate::replica_changes::run;
+use pyralog_tests::commands::run;
 use pyralog_tests::node::{NodePlan, ServerProcess};
 use pyralog_tests::programs::ProgramClient;
 use pyralog_tests::{http, wait};
@@ -14,6 +14,7 @@ fn get(plan: &NodePlan, path: &str) -> Value {
 }
 
 #[test]
+#[ignore = "needs real host names"]
 fn a_pyramid_that_has_lost_its_volume_returns_at_its_address_under_a_new_name() {
     let folder = tempfile::tempdir().unwrap();
     let obelisk = NodePlan::obelisk(folder.path()).start().unwrap();

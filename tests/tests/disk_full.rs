@@ -67,7 +67,7 @@ impl PartitionWriter {
 }
 
 #[test]
-#[ignore = "needs root and loop devices"]
+#[ignore = "soak: needs root and loop devices"]
 fn writes_resume_after_a_full_disk() {
     require_volumes();
     let folder = tempfile::tempdir().unwrap();
@@ -123,7 +123,7 @@ fn writes_resume_after_a_full_disk() {
 
 /// The space is free at once, even if files of the log are still open.
 #[test]
-#[ignore = "needs root and loop devices"]
+#[ignore = "soak: needs root and loop devices"]
 fn deleting_a_log_frees_space() {
     require_volumes();
     let folder = tempfile::tempdir().unwrap();
@@ -226,13 +226,13 @@ fn a_node_recovers_from_a_full_ext4() {
 }
 
 #[test]
-#[ignore = "needs root, loop devices and xfs"]
+#[ignore = "soak: needs root, loop devices and xfs"]
 fn a_node_recovers_from_a_full_xfs() {
     check_full(FileSystem::Xfs);
 }
 
 #[test]
-#[ignore = "needs root, loop devices and overlay"]
+#[ignore = "soak: needs root, loop devices and overlay"]
 fn a_node_recovers_from_a_full_overlay() {
     check_full(FileSystem::Overlay);
 }

@@ -43,7 +43,7 @@ fn turn() -> MutexGuard<'static, ()> {
 }
 
 #[test]
-#[ignore = "needs root, loop devices and network namespaces"]
+#[ignore = "soak: needs root, loop devices and network namespaces"]
 fn nothing_is_lost_when_a_member_restarts() {
     let _turn = turn();
     let mut run = FailoverRun::start(1).unwrap();
@@ -74,14 +74,14 @@ fn run_faults(mut run: FailoverRun, kinds: &[ClusterFault]) {
 }
 
 #[test]
-#[ignore = "needs root, loop devices and network namespaces"]
+#[ignore = "soak: needs root, loop devices and network namespaces"]
 fn writes_go_on_after_every_fault() {
     let _turn = turn();
     run_faults(FailoverRun::start(1).unwrap(), &ClusterFault::ALL);
 }
 
 #[test]
-#[ignore = "needs root, loop devices and network namespaces"]
+#[ignore = "soak: needs root, loop devices and network namespaces"]
 fn writes_go_on_after_every_fault_without_obelisks() {
     let _turn = turn();
     let mut run = FailoverRun::start(3).unwrap();
@@ -128,7 +128,7 @@ fn pause(cluster: &HealingCluster, pyramid: usize, time: Duration) -> PauseResul
 }
 
 #[test]
-#[ignore = "needs root, loop devices and network namespaces"]
+#[ignore = "soak: needs root, loop devices and network namespaces"]
 fn only_a_long_pause_changes_leaders() {
     let _turn = turn();
     let run = FailoverRun::start(1).unwrap();
@@ -169,7 +169,7 @@ fn only_a_long_pause_changes_leaders() {
 }
 
 #[test]
-#[ignore = "needs root, loop devices and network namespaces"]
+#[ignore = "soak: needs root, loop devices and network namespaces"]
 fn a_rolling_restart_does_not_interrupt_writes() {
     let _turn = turn();
     let mut run = FailoverRun::start(1).unwrap();
@@ -213,13 +213,13 @@ fn kill_coordinators(at_once: bool) {
 }
 
 #[test]
-#[ignore = "needs root, loop devices and network namespaces"]
+#[ignore = "soak: needs root, loop devices and network namespaces"]
 fn no_committed_offset_goes_back_when_a_coordinator_restarts() {
     kill_coordinators(true);
 }
 
 #[test]
-#[ignore = "needs root, loop devices and network namespaces"]
+#[ignore = "soak: needs root, loop devices and network namespaces"]
 fn no_committed_offset_goes_back_when_another_node_coordinates() {
     kill_coordinators(false);
 }

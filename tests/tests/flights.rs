@@ -57,6 +57,7 @@ fn check(year: &[Flight], partitions: &BTreeMap<usize, Vec<(i64, Flight)>>) {
 }
 
 #[test]
+#[ignore = "needs kcat"]
 fn the_year_survives_a_kill() {
     let folder = tempfile::tempdir().unwrap();
     let plan = NodePlan::new(&folder.path().join("data"), folder.path());

@@ -6,6 +6,7 @@
 mod manifests;
 mod sources;
 mod test_runner;
+mod tiers;
 mod tree;
 
 use pyralog_tests::flights::repository;

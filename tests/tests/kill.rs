@@ -99,6 +99,7 @@ fn kills() -> usize {
 }
 
 #[test]
+#[ignore = "soak: kills real processes at random"]
 fn acknowledged_records_survive_sigkills() {
     let seed = rng::seed();
     let folder = tempfile::tempdir().unwrap();

@@ -87,7 +87,7 @@ fn the_tour_works() {
 }
 
 #[test]
-#[ignore = "needs namespaces"]
+#[ignore = "soak: needs namespaces"]
 fn the_tour_works_on_three_nodes_after_a_kill() {
     let mut blocks = tour("Try it");
     blocks.insert(1, "pyralog dev kill pyramid-3".to_owned());

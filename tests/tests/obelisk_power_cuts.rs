@@ -24,13 +24,13 @@ const BLOCK: u64 = 100_000;
 const VALUES_EACH: u64 = 150;
 
 #[test]
-#[ignore = "needs root and loop devices"]
+#[ignore = "soak: needs root and loop devices"]
 fn no_value_is_issued_twice_after_power_cuts() {
     cut(false);
 }
 
 #[test]
-#[ignore = "needs root and loop devices"]
+#[ignore = "soak: needs root and loop devices"]
 fn no_value_is_issued_twice_with_fsync_on_increment() {
     cut(true);
 }

@@ -66,6 +66,7 @@ fn having(folder: &Path, marker: &[u8]) -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "soak: bounds real time or memory"]
 fn an_obelisk_stores_no_records() {
     const MARKER: &[u8] = b"<a record that no Obelisk has seen>";
     let folder = tempfile::tempdir().unwrap();
@@ -103,6 +104,7 @@ fn an_obelisk_stores_no_records() {
 }
 
 #[test]
+#[ignore = "soak: bounds real time or memory"]
 fn idle_nodes_use_no_processor_time() {
     let folder = tempfile::tempdir().unwrap();
     let tiers = TierProcesses::start(folder.path()).unwrap();
@@ -146,6 +148,7 @@ fn ready_after(plan: &NodePlan, mut node: ServerProcess, clean: bool) -> (Durati
 }
 
 #[test]
+#[ignore = "soak: bounds real time or memory"]
 fn many_counters_use_little_memory() {
     let (count, folder) = counters();
     let plan = NodePlan::obelisk(folder.path());

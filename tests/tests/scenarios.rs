@@ -56,7 +56,7 @@ mod clients {
     }
 
     #[test]
-    #[ignore = "needs the Python clients"]
+    #[ignore = "soak: kills real processes at random"]
     fn histories_of_groups_have_no_anomaly() {
         let seeds = seeds(4, 20, 200);
         let mut command = python();

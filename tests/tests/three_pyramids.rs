@@ -69,6 +69,7 @@ fn write_lines(folder: &Path, prefix: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "soak: bounds real time, and needs kcat"]
 fn clients_use_the_cluster_through_any_node() {
     let folder = tempfile::tempdir().unwrap();
     let cluster = PyramidProcesses::start(folder.path()).unwrap();
@@ -114,6 +115,7 @@ fn clients_use_the_cluster_through_any_node() {
 }
 
 #[test]
+#[ignore = "needs kcat"]
 fn clients_can_choose_the_nodes_of_partitions() {
     let folder = tempfile::tempdir().unwrap();
     let cluster = PyramidProcesses::start(folder.path()).unwrap();
@@ -142,6 +144,7 @@ fn clients_can_choose_the_nodes_of_partitions() {
 }
 
 #[test]
+#[ignore = "needs kcat"]
 fn other_nodes_take_over_the_partitions_and_groups_of_a_dead_one() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = PyramidProcesses::start(folder.path()).unwrap();

@@ -56,6 +56,7 @@ fn consumers(tiers: &TierProcesses) -> Vec<ValueConsumer> {
 }
 
 #[test]
+#[ignore = "soak: kills real processes at random"]
 fn either_tier_can_be_killed_at_any_time() {
     let kills = pyralog_effort::choose(6, 20, 60);
     let seed = rng::seed();

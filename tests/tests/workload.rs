@@ -15,7 +15,7 @@ const VOLUME_BYTES: u64 = 3 << 30;
 const FULL_RUN: Duration = Duration::from_secs(30 * 60);
 
 #[test]
-#[ignore = "needs root and loop devices"]
+#[ignore = "soak: needs root and loop devices"]
 fn the_workload_loses_nothing_during_faults() {
     require_volumes();
     let is_full = is_full_run();

@@ -190,11 +190,11 @@ fn files_and_missing_permissions_are_reported() {
 #[test]
 fn newer_formats_and_damaged_files_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    std::fs::write(dir.path().join("node.toml"), "format_version = 12\nsomething = 'new'\n")
+    std::fs::write(dir.path().join("node.toml"), "format_version = 13\nsomething = 'new'\n")
         .unwrap();
     let refused = open(dir.path(), &ExpectedIdentity::default()).unwrap_err();
     assert!(
-        matches!(refused, DataDirectoryError::TooNew { found: 12, known: 11, .. }),
+        matches!(refused, DataDirectoryError::TooNew { found: 13, known: 12, .. }),
         "{refused}"
     );
     std::fs::write(dir.path().join("node.toml"), "format_version = 4\nboot = 3\n").unwrap();

@@ -85,6 +85,7 @@ impl Customers {
 }
 
 #[test]
+#[ignore = "soak: kills real processes at random"]
 fn each_transfer_is_in_the_ledger_once_although_the_process_is_killed() {
     let folder = tempfile::tempdir().unwrap();
     let plan = bank(folder.path(), "bank", &[]);
@@ -115,6 +116,7 @@ fn node_of_teller(asked: &NodePlan, desk: usize) -> Option<String> {
 }
 
 #[test]
+#[ignore = "soak: kills real processes at random"]
 fn actors_move_when_a_node_is_killed_or_paused() {
     let folder = tempfile::tempdir().unwrap();
     let obelisk = NodePlan::obelisk(folder.path()).start().unwrap();
@@ -166,6 +168,7 @@ fn actors_move_when_a_node_is_killed_or_paused() {
 }
 
 #[test]
+#[ignore = "soak: kills real processes at random"]
 fn the_bank_stays_exact_while_a_node_is_killed_in_a_split() {
     let folder = tempfile::tempdir().unwrap();
     let obelisk = NodePlan::obelisk(folder.path()).start().unwrap();
@@ -240,6 +243,7 @@ fn http_explains_mistakes_and_knows_idempotency_keys() {
 }
 
 #[test]
+#[ignore = "soak: measures memory"]
 fn memory_depends_on_the_active_accounts_and_an_idle_one_needs_one_lookup() {
     let folder = tempfile::tempdir().unwrap();
     let accounts: u64 = if is_full_run() { 1_000_000 } else { 4_000 };

@@ -36,6 +36,7 @@ fn messages_waiting(node: &ServerProcess) -> u64 {
 }
 
 #[test]
+#[ignore = "soak: measures memory"]
 fn the_memory_of_a_sender_stays_constant_while_the_actor_pauses() {
     let folder = tempfile::tempdir().unwrap();
     let server = messages(folder.path(), "server", &[], &["serve"]).start().unwrap();

@@ -26,6 +26,7 @@ fn expect_highest(plan: &NodePlan, sensor: &str, degrees: f64) {
 }
 
 #[test]
+#[ignore = "needs kcat"]
 fn the_actor_follows_the_log_through_restarts_and_new_partitions() {
     let folder = tempfile::tempdir().unwrap();
     let plan = NodePlan::embedded(env!("CARGO_BIN_EXE_watcher"), folder.path(), "watcher", &[]);

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
-/// The size of a folder without a limit. The free space of the real disk must not change a test.
+/// The size of a folder without a limit. Half of it is free, because the free space of the real disk must not change a test.
 const CAPACITY_BYTES: u64 = 100 << 30;
 const BLOCK_BYTES: u64 = 4_096;
 static ZEROS: [u8; BLOCK_BYTES as usize] = [0; BLOCK_BYTES as usize];
@@ -123,7 +123,7 @@ impl Disks {
     fn free_bytes_at(&self, path: &Path) -> u64 {
         let free =
             |(folder, capacity): (PathBuf, u64)| capacity.saturating_sub(self.used_bytes(&folder));
-        self.limit_of(path).map_or(CAPACITY_BYTES, free)
+        self.limit_of(path).map_or(CAPACITY_BYTES / 2, free)
     }
 
     /// Applies the faults of a request before it takes effect.

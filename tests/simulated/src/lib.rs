@@ -1,7 +1,6 @@
 //! A simulated cluster for directed tests.
 //!
 //! ```text
-//! #[test]
 //! fn records_outlast_their_leader() {
 //!     simulate(|| {
 //!         let cluster = Cluster::plan().pyramids(3).start();

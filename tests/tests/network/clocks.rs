@@ -10,7 +10,7 @@ use pyralog_tests::wait;
 const OFFSETS: [&str; 3] = ["+0", "+1d", "-1d"];
 
 #[test]
-#[ignore = "needs faketime"]
+#[ignore = "soak: needs faketime"]
 fn no_value_is_issued_twice_when_clocks_change() {
     let folder = tempfile::tempdir().unwrap();
     let clocks = FakeClocks::new(folder.path()).unwrap();

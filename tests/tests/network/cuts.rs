@@ -7,6 +7,7 @@ use pyralog_tests::network::{OBELISKS, PYRAMIDS};
 use rustix::process::Signal;
 
 #[test]
+#[ignore = "soak: kills real processes at random"]
 fn a_paused_leader_is_replaced() {
     let folder = tempfile::tempdir().unwrap();
     let cluster = ClusterTest::start(folder.path(), |_, plan| plan);
@@ -36,7 +37,7 @@ const CUTS: [(&str, &[(usize, usize)]); 6] = [
 ];
 
 #[test]
-#[ignore = "needs root and network namespaces"]
+#[ignore = "soak: needs root and network namespaces"]
 fn no_value_is_issued_twice_during_network_cuts() {
     require_hosts();
     let hosts = NetworkHosts::new(OBELISKS + PYRAMIDS).unwrap();

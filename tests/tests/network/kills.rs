@@ -22,6 +22,7 @@ fn victim(network: &ClusterProcesses, rng: &mut SeededRng) -> (usize, &'static s
 }
 
 #[test]
+#[ignore = "soak: kills real processes at random"]
 fn no_value_is_issued_twice_when_nodes_are_killed() {
     let (kills, seed) = (kills(), rng::seed());
     assert!(kills > 0, "PYRALOG_KILLS must be at least 1");

@@ -4,6 +4,7 @@
 use crate::local_cluster::LocalCluster;
 use crate::process::{TestNode, json, poll, pyralog, run};
 use pyralog::DEMO_TABLES;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::process::Command;
 
@@ -53,8 +54,8 @@ fn the_demo_of_a_cluster_continues_without_its_first_pyramid() {
     wait_for_new_flights(&cluster.http("pyramid-1"));
     // A paused process still accepts connections.
     let row = printed.lines().find(|line| line.contains("pyramid-1")).unwrap();
-    let pid = row.split_whitespace().find(|word| word.parse::<u32>().is_ok()).unwrap();
-    assert!(Command::new("kill").args(["-STOP", pid]).status().unwrap().success());
+    let pid = row.split_whitespace().find_map(|word| Pid::from_raw(word.parse().ok()?)).unwrap();
+    kill_process(pid, Signal::STOP).unwrap();
     wait_for_new_flights(&cluster.http("pyramid-2"));
     cluster.run_ok(&["dev", "kill", "pyramid-1"]);
     wait_for_new_flights(&cluster.http("pyramid-2"));

@@ -2,6 +2,7 @@
 
 use crate::http::send;
 use crate::process::{TestNode, json};
+use rustix::process::Signal;
 use serde_json::Value;
 
 /// Creates a log with four versions of 100 keys in three partitions.
@@ -88,7 +89,7 @@ fn keys_are_found_after_a_crash() {
     let mut node = TestNode::dev(&arguments);
     filled(&node);
     assert_eq!(node.run_ok(&["get", "profiles", "user 7"]), "version 3\n");
-    node.signal("KILL");
+    node.signal(Signal::KILL);
     node.wait();
     let node = TestNode::dev(&arguments);
     assert_eq!(node.run_ok(&["get", "profiles", "user 7"]), "version 3\n");

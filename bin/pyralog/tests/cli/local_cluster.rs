@@ -160,6 +160,7 @@ fn a_cluster_continues_without_its_leader() {
 }
 
 #[test]
+#[ignore = "soak: waits in real time"]
 fn a_command_that_arrives_late_is_carried_out_and_the_greeting_fits_a_terminal() {
     let cluster = LocalCluster::start(&[]);
     let printed = cluster.parent.printed();

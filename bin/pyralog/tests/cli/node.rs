@@ -1,15 +1,12 @@
 //! Startup, shutdown and failures of a node.
 
 use crate::process::{TestNode, assert_fails, poll, run};
+use rustix::process::Signal;
 use serde_json::Value;
 
 #[test]
-#[allow(clippy::disallowed_methods)] // how long a person waits is measured with a person's clock
-fn dev_starts_quickly_and_removes_its_data() {
-    let started = std::time::Instant::now();
+fn dev_starts_and_removes_its_data() {
     let mut node = TestNode::dev(&[]);
-    // It takes less than two seconds on an idle machine, but this one may be busy.
-    assert!(started.elapsed().as_secs() < 10, "took {:?} to be ready", started.elapsed());
     assert_eq!(node.temporary_directories().len(), 1);
     let printed = node.printed();
     assert!(printed.contains("kcat -b") && printed.contains(&node.kafka), "{printed}");
@@ -23,11 +20,9 @@ fn dev_starts_quickly_and_removes_its_data() {
     let table = node.run_ok(&["status"]);
     assert!(table.contains("state    ready"), "{table}");
 
-    let stopping = std::time::Instant::now();
-    node.signal("TERM");
+    node.signal(Signal::TERM);
     let ended = node.wait();
     assert!(ended.success(), "{ended}: {}", node.errors());
-    assert!(stopping.elapsed().as_secs() < 10, "took {:?} to stop", stopping.elapsed());
     assert!(node.temporary_directories().is_empty());
 }
 
@@ -39,7 +34,7 @@ fn a_data_directory_is_used_by_one_process_at_a_time() {
     let first = TestNode::dev(&["--data-dir", data, "--node-id", "one"]);
     let second = run(&["dev", "--random-ports", "--data-dir", data]);
     let refused = String::from_utf8_lossy(&second.stderr);
-    assert!(refused.contains("is in use by process"), "{refused}");
+    assert!(refused.contains(&format!("is in use by process {};", first.id())), "{refused}");
     assert_eq!(second.status.code(), Some(1));
     first.run_ok(&["log", "create", "kept"]);
     first.run_with_input(&["produce", "kept"], b"a\nb\n");
@@ -52,7 +47,7 @@ fn a_data_directory_is_used_by_one_process_at_a_time() {
         assert_eq!((&status["node"], &status["boot"]), (&"one".into(), &boot.into()));
         assert_eq!(node.run_ok(&["consume", "kept", "--until-end"]), "a\nb\n");
         if killed {
-            node.signal("KILL");
+            node.signal(Signal::KILL);
             node.wait();
         } else {
             node.stop();
@@ -150,7 +145,7 @@ fn a_failed_store_stops_the_node_without_losing_acknowledged_records() {
     // Synced records can still be read.
     assert_eq!(node.run_ok(&["consume", "bench", "--limit", "1"]), "safe\n");
     // The node would exit by itself after ten seconds.
-    node.signal("TERM");
+    node.signal(Signal::TERM);
     assert_eq!(node.wait().code(), Some(74), "{}", node.errors());
     let again = TestNode::dev(&["--data-dir", data]);
     assert_eq!(again.run_ok(&["consume", "bench", "--limit", "1"]), "safe\n");

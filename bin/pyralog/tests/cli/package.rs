@@ -86,6 +86,7 @@ fn the_debian_package_has_the_manual_and_services_whose_flags_are_valid() {
 }
 
 #[test]
+#[ignore = "needs bash"]
 fn the_pyramid_service_uses_the_local_obelisk_unless_its_file_names_others() {
     for (file, expected) in [
         ("", "127.0.0.1:7070"),

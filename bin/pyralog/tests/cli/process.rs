@@ -1,5 +1,6 @@
 //! Runs `pyralog` commands and nodes.
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs::File;
 use std::io::Write;
@@ -149,11 +150,12 @@ impl TestNode {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// Sends a signal by name.
-    pub fn signal(&self, name: &str) {
-        let sent =
-            Command::new("kill").args([&format!("-{name}"), &self.child.id().to_string()]).status();
-        assert!(sent.unwrap().success());
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).unwrap();
     }
 
     /// Waits until the process exits.
@@ -163,7 +165,7 @@ impl TestNode {
 
     /// Stops the node cleanly.
     pub fn stop(mut self) {
-        self.signal("INT");
+        self.signal(Signal::INT);
         let status = self.wait();
         assert!(status.success(), "{status}: {}", self.errors());
     }

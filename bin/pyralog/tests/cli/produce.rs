@@ -2,6 +2,7 @@
 //! reported.
 
 use crate::process::{TestNode, json, poll, pyralog};
+use rustix::process::Signal;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -186,7 +187,7 @@ fn an_interrupted_import_can_be_resumed() {
         let high = |partition: usize| log["partitions"][partition]["high"].as_u64().unwrap();
         (high(0) + high(1) + high(2) > 20_000).then_some(())
     });
-    node.signal("TERM");
+    node.signal(Signal::TERM);
     let status = poll("produce to end", || child.try_wait().unwrap());
     let mut error = String::new();
     std::io::Read::read_to_string(&mut child.stderr.take().unwrap(), &mut error).unwrap();

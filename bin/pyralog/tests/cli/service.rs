@@ -1,6 +1,7 @@
 //! A node as a service: its log in JSON, and its states for systemd.
 
 use crate::process::{TestNode, json, pyralog};
+use rustix::process::Signal;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
@@ -18,7 +19,7 @@ fn every_line_of_the_log_is_json_also_the_error_that_ends_a_node() {
     assert_eq!(line["fields"]["exit_code"], second.status.code().unwrap());
     assert!(line["fields"]["message"].as_str().unwrap().contains(http), "{line}");
 
-    node.signal("TERM");
+    node.signal(Signal::TERM);
     assert!(node.wait().success());
     let lines: Vec<_> = node.errors().lines().map(json).collect();
     assert!(lines.iter().all(|line| line["timestamp"].is_string() && line["target"].is_string()));

@@ -2,6 +2,7 @@
 //! The client always reports the number of acknowledged records.
 
 use crate::process::{TestNode, poll, pyralog};
+use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::process::{Child, Stdio};
 
@@ -41,7 +42,7 @@ fn ends(mut child: Child, code: i32, parts: &[&str]) {
 fn a_clean_shutdown_ends_streams_with_a_reason() {
     let mut node = TestNode::dev(&[]);
     let (produce, consume) = (producing(&node), consuming(&node));
-    node.signal("TERM");
+    node.signal(Signal::TERM);
     let stopping = ["the node is stopping", "(unavailable)"];
     ends(consume, 4, &stopping);
     ends(produce, 4, &[&stopping[..], &["10 records were acknowledged before that"]].concat());
@@ -52,7 +53,7 @@ fn a_clean_shutdown_ends_streams_with_a_reason() {
 fn after_a_crash_unacknowledged_records_are_unknown() {
     let mut node = TestNode::dev(&[]);
     let produce = producing(&node);
-    node.signal("KILL");
+    node.signal(Signal::KILL);
     node.wait();
     ends(produce, 4, &["at least ", " acknowledged; the rest is unknown"]);
 }

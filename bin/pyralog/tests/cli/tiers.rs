@@ -2,6 +2,7 @@
 //! cannot do.
 
 use crate::process::{TestNode, assert_fails, poll, pyralog, run, run_ok};
+use rustix::process::Signal;
 use serde_json::Value;
 use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
@@ -105,7 +106,7 @@ fn a_crash_skips_values_unless_every_increment_is_synced() {
         let mut obelisk = cluster.node("obelisk", more);
         obelisk.run_ok(&["counter", "create", "tickets"]);
         assert_eq!(obelisk.run_ok(&["counter", "next", "tickets"]), "1\n");
-        obelisk.signal("KILL");
+        obelisk.signal(Signal::KILL);
         obelisk.wait();
         let obelisk = cluster.node("obelisk", more);
         let next: u64 = obelisk.run_ok(&["counter", "next", "tickets"]).trim().parse().unwrap();
@@ -129,7 +130,7 @@ fn a_pyramid_serves_its_data_without_an_obelisk() {
     let leased = pyramid.json(&["counter", "next", "seats", "--mode", "leased", "--count", "3"]);
     assert_eq!((&leased["mode"], &leased["count"]), (&"leased".into(), &3.into()), "{leased}");
 
-    obelisk.signal("KILL");
+    obelisk.signal(Signal::KILL);
     obelisk.wait();
     pyramid.run_with_input(&["produce", "flights"], b"two\n");
     assert_eq!(pyramid.run_ok(&["consume", "flights", "--until-end"]), "one\ntwo\n");
