@@ -18,15 +18,17 @@ run *arguments:
     .ci/cached cargo build --locked
     "${PYRALOG_CACHE:-$HOME/.cache/pyralog}/checkout/target/debug/pyralog" "$@"
 
-# Run all tests, or those of an area, a crate or a name: just test storage/log retention
+# Run tiers 1 and 2 of the tests, or those of an area, a crate or a name: just test storage/log retention
 test *arguments:
     .ci/cached .ci/test "$@"
 
-alias test-all := test
-
-# Run random seeds, repetitions and planted bugs: just soak 20
+# Run tier 3, planted bugs and random seeds: just soak 20
 soak minutes *arguments:
     .ci/cached .ci/soak "$@"
+
+# Print the lines of production code, without blanks and comments, and the words of the manual
+size:
+    @python3 -Bm tests.runner.size
 
 # Format the Rust code
 fmt:

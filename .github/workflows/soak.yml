@@ -1,4 +1,4 @@
-# Runs random seeds, repetitions and planted bugs each night. See docs/testing.md.
+# Runs tier 3 of the tests, planted bugs and random seeds each night. See docs/testing.md.
 name: Soak
 
 on:
@@ -31,6 +31,12 @@ jobs:
       - uses: taiki-e/install-action@v2
         with:
           tool: cargo-nextest@0.9.143
+      # The soak begins with the tests that have passed longest ago.
+      - uses: actions/cache@v4
+        with:
+          path: target/last-passes.json
+          key: last-passes-${{ github.run_id }}
+          restore-keys: last-passes-
       # The tests of power failures and network cuts need root. The time limit includes the build.
       # It is below that of the job, so that a run that hangs still uploads its logs.
       - name: Run .ci/soak

@@ -4,7 +4,7 @@
 
 The new release plans for eight cores, so it asks for several streams. Then each Pyramid gets a disk.
 Fails if a record is lost, doubled or reordered, or if a partition acknowledges nothing for a second.
-Share groups must be refused until the last node is upgraded.
+A schema above 64 KiB must be refused until the last node is upgraded.
 """
 
 import json
@@ -19,7 +19,7 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 from nodes import TIMEOUT_S, Node, three_pyramids, wait_until
-from tiering.servers.web import send
+from tiering.servers.web import Response, send
 from transactions.upgrade import check_readers, check_upgraded_cluster, prepare
 
 LOG = "upgraded"
@@ -95,6 +95,12 @@ def create_share_group(pyramid: Node, binary: str) -> subprocess.CompletedProces
     return subprocess.run([binary, *words], capture_output=True, text=True, timeout=TIMEOUT_S)
 
 
+def create_wide_log(pyramid: Node) -> Response:
+    columns = ", ".join(f"question_{number}_{'x' * 120} INT" for number in range(600))
+    body = json.dumps({"name": "survey", "schema": columns}).encode()
+    return send(pyramid.http, "POST", "/v1/logs", body)
+
+
 def leaders(pyramid: Node) -> list[str]:
     def all_known() -> list[str] | None:
         names = [one["leader"] for one in pyramid.request(f"/v1/logs/{LOG}")["partitions"]]
@@ -141,9 +147,10 @@ def main(earlier: str, binary: str) -> None:
         for pyramid in pyramids:
             check_readers(pyramids, ["plain"])
             if pyramid is not pyramids[0]:
-                refusal = create_share_group(pyramids[0], binary).stderr
-                assert "feature level 7" in refusal, refusal
+                refusal = create_wide_log(pyramids[0])
+                assert b"feature level 8" in refusal.body, refusal
             gaps_s.append(upgrade(pyramid, binary, load))
+        assert (created := create_wide_log(pyramids[0])).status < 300, created
         check_upgraded_cluster(pyramids)
         check_share_group(pyramids, binary)
         for pyramid in pyramids:

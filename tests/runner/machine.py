@@ -20,12 +20,13 @@ NEEDS = {
     "Go": ("command -v go && grep -x ID=debian /etc/os-release", "needs Go, on Debian"),
     "Chromium": ("command -v chromium || command -v google-chrome", "needs Chromium"),
     "PostgreSQL": ("ls /usr/lib/postgresql/*/bin/initdb", "needs the server of PostgreSQL"),
+    "fixed addresses": ("setarch -R true", "needs a system that allows `setarch -R`"),
     "faketime": ("command -v faketime", "needs faketime"),
     "MinIO": ("command -v minio", "needs the server of MinIO in PATH"),
     "xfs": ("grep -w xfs /proc/filesystems", "the kernel has no xfs"),
     "overlay": ("grep -w overlay /proc/filesystems", "the kernel has no overlay"),
 }
-OPTIONAL_IN_CI = {"xfs", "overlay", "MinIO", "Go"}
+OPTIONAL_IN_CI = {"xfs", "overlay", "MinIO", "Go", "fixed addresses"}
 
 
 @cache

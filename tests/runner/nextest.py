@@ -12,7 +12,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 from . import machine
-from .paths import RESULTS
+from .paths import REPOSITORY, RESULTS
 from .selection import Selection
 
 # The settings give each test a number of slots.
@@ -31,10 +31,22 @@ class Test:
     name: str
     reason: str = field(default="", compare=False)
 
+    @property
+    def package(self) -> str:
+        return self.binary.partition("::")[0]
+
+    @property
+    def has_fixed_seed(self) -> bool:
+        return self.reason.endswith("planted bugs")
+
+    @property
+    def tier(self) -> int:
+        return 3 if self.reason.startswith("soak") else 2 if self.reason else 1
+
 
 @dataclass(frozen=True)
 class Outcome:
-    """`failure` is the output of a test that has failed."""
+    """`seconds` is its processor time. `failure` is the output of a test that has failed."""
 
     test: Test
     seconds: float
@@ -84,24 +96,39 @@ def run(
     environment.setdefault("PROPTEST_RNG_SEED", environment.get("PYRALOG_SOAK", "1"))
     with tempfile.TemporaryDirectory() as folder:
         report, settings = Path(folder, "junit.xml"), Path(folder, "nextest.toml")
+        environment["PYRALOG_TIMES"] = str(times := Path(folder, "times"))
         settings.write_text(f"profile.default.junit.path = {json.dumps(str(report))}\n")
         command = ["cargo", "nextest", "run", "--locked", "--cargo-quiet", *targets]
         command += [f"--profile={profile}", f"--tool-config-file=pyralog:{settings}"]
         command += [f"--test-threads={slots}", "--run-ignored=all", "--failure-output=never"]
+        command += [f"--config=target.'cfg(unix)'.runner='{REPOSITORY}/tests/runner/timed'"]
         command += ["--final-status-level=none", *filtersets(tests)]
         status = subprocess.run(command, env=environment).returncode
-        found = {one.test: one for one in read_report(report)} if report.exists() else {}
+        failures = read_failures(report) if report.exists() else {}
+        seconds = {(package, name): time for package, name, time in read_times(times)}
     missing = f"nextest has ended with status {status}, and has no result of this test"
-    return [found.get(test, Outcome(test, 0, missing)) for test in tests]
+    return [
+        Outcome(test, seconds.get((test.package, test.name), 0), failures.get(test, missing))
+        for test in tests
+    ]
 
 
-def read_report(report: Path) -> list[Outcome]:
-    outcomes = []
+def read_times(file: Path) -> list[tuple[str, str, float]]:
+    """The package, the test and the processor seconds of each run that `timed` has recorded."""
+    rows = re.findall(r"^(\S+) (\S+) ([\d.]+) ([\d.]+)$", read_text(file), re.MULTILINE)
+    return [(package, name, float(user) + float(system)) for package, name, user, system in rows]
+
+
+def read_text(file: Path) -> str:
+    return file.read_text(errors="replace") if file.exists() else ""
+
+
+def read_failures(report: Path) -> dict[Test, str | None]:
+    """The output of each test that has failed, and `None` for each that has passed."""
+    failures = {}
     for case in ElementTree.parse(report).iter("testcase"):
         causes = [part.get("type", "") for part in case if part.tag in ("failure", "error")]
         output = [case.findtext("system-out", ""), case.findtext("system-err", ""), *causes]
         test = Test(case.attrib["classname"], case.attrib["name"])
-        outcomes.append(
-            Outcome(test, float(case.attrib["time"]), "\n".join(output) if causes else None)
-        )
-    return outcomes
+        failures[test] = "\n".join(output) if causes else None
+    return failures

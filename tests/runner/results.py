@@ -7,20 +7,21 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
 from . import nextest
+from .areas import AREAS, area_of
 from .nextest import Outcome, Test
 from .paths import RESULTS
 
-# `tests/src/timing.rs` prints this text.
-TIMING_MARK = "\nonly time limits were missed"
 # The variables that a repetition of a failure needs.
-SEED_VARIABLES = ["PYRALOG_FULL", "PYRALOG_SOAK", "PYRALOG_SEED", "PROPTEST_RNG_SEED"]
+SEED_VARIABLES = [
+    "PYRALOG_FULL",
+    "PYRALOG_SOAK",
+    "PYRALOG_SEED",
+    "PYRALOG_REAL_THREADS",
+    "PROPTEST_RNG_SEED",
+]
 # All failures share these lines of the summary, because some systems show only the end of a log.
 EXCERPT_LINES_MAX = 40
-
-
-def has_missed_only_time_limits(output: str) -> bool:
-    """A second panic may be that of a checker on another thread."""
-    return TIMING_MARK in output and output.count(" panicked at ") == 1
+SLOWEST_TESTS = 10
 
 
 def excerpt(output: str, lines_max: int) -> list[str]:
@@ -35,7 +36,7 @@ def excerpt(output: str, lines_max: int) -> list[str]:
 class Results:
     def __init__(self, targets: Sequence[str], profile: str) -> None:
         self.targets, self.profile = targets, profile
-        self.passed = 0
+        self.outcomes: list[Outcome] = []
         # The heading and the output of each failure.
         self.failures: list[tuple[str, str]] = []
         self.skipped: dict[str, list[Test]] = defaultdict(list)
@@ -45,28 +46,47 @@ class Results:
         (RESULTS / "failures").mkdir(parents=True, exist_ok=True)
         (RESULTS / "seconds.tsv").write_text("")
 
-    def run(self, tests: Sequence[Test], variables: Mapping[str, str]) -> None:
-        """A test that has missed only time limits runs once more, with the same seed."""
+    def run(self, tests: Sequence[Test], variables: Mapping[str, str]) -> list[Test]:
+        """Runs each test once. Returns those that have passed."""
         given = {**os.environ, **variables}
         seeds = "".join(f"{name}={given[name]} " for name in SEED_VARIABLES if name in given)
-        for outcome in nextest.run(self.targets, tests, variables, self.profile) if tests else []:
-            command = f"{seeds}.ci/test {outcome.test.name}"
-            if outcome.failure and has_missed_only_time_limits(outcome.failure):
-                self.notes.append(f"REPEATED after a missed time limit: {keep(outcome, command)}")
-                [outcome] = nextest.run(self.targets, [outcome.test], variables, self.profile)
-            self.add(outcome, command)
+        outcomes = nextest.run(self.targets, tests, variables, self.profile) if tests else []
+        for outcome in outcomes:
+            self.add(outcome, f"{seeds}.ci/test {outcome.test.name}")
         shutil.rmtree(RESULTS / "running", ignore_errors=True)
+        return [outcome.test for outcome in outcomes if outcome.failure is None]
 
     def add(self, outcome: Outcome, command: str) -> None:
         with (RESULTS / "seconds.tsv").open("a") as file:
             print(f"{outcome.seconds:.2f}\t{outcome.test.binary}\t{outcome.test.name}", file=file)
-        if outcome.failure is None:
-            self.passed += 1
-        else:
+        self.outcomes.append(outcome)
+        if outcome.failure is not None:
             self.failures.append((keep(outcome, command), outcome.failure))
 
+    @property
+    def passed(self) -> int:
+        return len(self.outcomes) - len(self.failures)
+
+    def times(self) -> list[str]:
+        """An area over its budget fails nothing, because the speeds of machines differ."""
+        used: dict[str, list[float]] = defaultdict(lambda: [0.0, 0.0, 0.0])
+        for outcome in self.outcomes:
+            test = outcome.test
+            used[area_of(test.package, test.name)][test.tier - 1] += outcome.seconds
+        lines = [f"{'processor s':<12}{'tier 1':>16}{'tier 2':>16}{'tier 3':>8}"]
+        for area, [*seconds, of_soak] in sorted(used.items()):
+            pairs = list(zip(seconds, AREAS[area].budgets_s, strict=True))
+            cells = "".join(f"{f'{time:.0f} of {budget}':>16}" for time, budget in pairs)
+            is_over = self.profile == "default" and any(time > budget for time, budget in pairs)
+            lines.append(f"{area:<12}{cells}{of_soak:8.0f}{'  over its budget' if is_over else ''}")
+        slowest = sorted(self.outcomes, key=lambda outcome: -outcome.seconds)[:SLOWEST_TESTS]
+        return lines + [
+            f"{one.seconds:6.1f} s  tier {one.test.tier}  {one.test.name}" for one in slowest
+        ]
+
     def summary(self) -> str:
-        lines = [f"skipped {len(tests)}: {why}" for why, tests in sorted(self.skipped.items())]
+        lines = self.times()
+        lines += [f"skipped {len(tests)}: {why}" for why, tests in sorted(self.skipped.items())]
         lines += self.notes
         for heading, output in self.failures:
             lines.append(f"FAILED: {heading}")

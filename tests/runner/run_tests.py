@@ -1,4 +1,4 @@
-"""Runs the tests that this machine can run, with fixed seeds, and ends with one summary.
+"""Runs tiers 1 and 2 of the tests with fixed seeds, and ends with one summary.
 
 .ci/test                       all tests
 .ci/test sql                   an area
@@ -9,16 +9,14 @@
 
 import argparse
 import os
-import subprocess
 import sys
-import time
+from pathlib import Path
 
-from . import machine, nextest, planted_bugs, tools
-from .nextest import Outcome, Test
+from . import cargo_output, machine, nextest, planted_bugs, tools
+from .areas import AREAS
+from .nextest import Test
 from .results import Results
-from .selection import AREAS, select
-
-DOCUMENTATION_TIMEOUT_S = 1800
+from .selection import select
 
 
 def is_full() -> bool:
@@ -26,22 +24,17 @@ def is_full() -> bool:
 
 
 def why_skipped(test: Test, words: list[str]) -> str | None:
-    """A long test also runs if the command has its whole name."""
-    if test.reason.startswith("soak") and test.name not in words and not is_full():
+    """A test of the soak also runs if the command has its whole name."""
+    if test.tier == 3 and test.name not in words and not is_full():
         return "a part of .ci/soak"
-    if test.reason.startswith("release check") and test.name not in words:
-        return "a part of .ci/run --full"
     return machine.lacks(test.reason)
 
 
-def run_documentation(results: Results) -> None:
-    """nextest cannot run these tests."""
-    print("running the examples in the documentation")
-    command, began = "cargo test --workspace --locked --doc --no-fail-fast", time.monotonic()
-    limited = ["timeout", str(DOCUMENTATION_TIMEOUT_S), *command.split()]
-    ended = subprocess.run(limited, capture_output=True, text=True, errors="replace")
-    failure = ended.stderr + ended.stdout if ended.returncode else None
-    results.add(Outcome(Test("rustdoc", "examples"), time.monotonic() - began, failure), command)
+def add_tier_1(folder: Path, results: Results) -> None:
+    """`.ci/run` has kept the output of `cargo test` and its times in this folder."""
+    seconds = [time for _, _, time in nextest.read_times(folder / "tier-1.times")]
+    for outcome in cargo_output.read_outcomes(nextest.read_text(folder / "tier-1.txt"), seconds):
+        results.add(outcome, f".ci/test {outcome.test.name}")
 
 
 def main() -> int:
@@ -56,6 +49,7 @@ def main() -> int:
     parser.add_argument("--install", action="store_true", help="only install what the tests need")
     parser.add_argument("--check", action="store_true", help="only check that CI can run here")
     parser.add_argument("--bugs", action="store_true", help="require that planted bugs fail tests")
+    parser.add_argument("--after-tier-1", type=Path, help=argparse.SUPPRESS)
     given = parser.parse_intermixed_args()
     if given.full:
         os.environ["PYRALOG_FULL"] = "1"
@@ -79,13 +73,14 @@ def main() -> int:
     if given.bugs:
         planted_bugs.run({bug: bugs[bug] for bug in given.words or bugs}, results)
         return results.finish()
+    if given.after_tier_1:
+        add_tier_1(given.after_tier_1, results)
+        tests = [test for test in tests if test.tier > 1]
     chosen: list[Test] = []
     for test in tests:
         (results.skipped[why] if (why := why_skipped(test, given.words)) else chosen).append(test)
     tools.install_clients_for(chosen)
     results.run(chosen, {})
-    if not given.words:
-        run_documentation(results)
     return results.finish()
 
 

@@ -6,45 +6,9 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
+from .areas import AREAS, filterset_of
 from .paths import REPOSITORY
 
-# The crates of each area, and its modules among the tests of real processes.
-AREAS = {
-    "storage": (
-        "model env log meta checkpoints index disk datadir inspect",
-        "kill power power_cuts durability disk_full log_start log_names stored_bytes created_again "
-        "resource_use workload flights logs get data_files damaged_partition inspect scrub verify "
-        "verify_keys",
-    ),
-    "cluster": (
-        "ouroboros planner cluster partition shen pyramids",
-        "administration any_node copies copy_faults elastic failover full_copies hand_over "
-        "identity replica_changes replicas three_pyramids unclean_recovery operations kubernetes "
-        "long_runs",
-    ),
-    "obelisk": (
-        "counter directory consensus pharaoh obelisk",
-        "allocation arena lanes network obelisk_outage obelisk_power_cuts tiers coordination",
-    ),
-    "kafka": (
-        "kafka groups tools",
-        "clients consumer_protocol expectations transactions groups exactly_once offsets",
-    ),
-    "queues": ("shares", "queues"),
-    "sql": (
-        "query columns postgres",
-        "analytics sql statements expressions queries sessions judge",
-    ),
-    "schemas": ("schemas registry", "schemas"),
-    "bucket": ("tier bucket backup", "tiering"),
-    "security": ("access trust listener", "security secure_node"),
-    "programs": (
-        "batuta programs durable messaging outbound behaviour examples",
-        "programs batuta supervision",
-    ),
-    "console": ("http api", "console http"),
-    "manual": ("", "manual examples docs demo house"),
-}
 WORKSPACE = ("--workspace",)
 # See the manifest of this package.
 FEATURES_OF_THE_PROGRAM = ("--package", "pyralog-tools")
@@ -64,7 +28,7 @@ def select(words: list[str]) -> Selection:
     """An area or a path may come first. All other words are parts of the names of tests."""
     scope, names = Selection(), words
     if words and words[0] in AREAS:
-        scope, names = of_area(words[0]), words[1:]
+        scope, names = Selection(filterset=filterset_of(words[0])), words[1:]
     elif words and "/" in words[0]:
         scope, names = of_path((REPOSITORY / words[0]).resolve()), words[1:]
     for name in names:
@@ -72,14 +36,6 @@ def select(words: list[str]) -> Selection:
             raise SystemExit(f"'{name}' cannot be a part of the name of a test; see --help")
     by_name = " | ".join(f"test({name.replace('-', '_')})" for name in names) or "all()"
     return Selection(scope.targets, f"({scope.filterset}) & ({by_name})")
-
-
-def of_area(area: str) -> Selection:
-    crates, modules = map(str.split, AREAS[area])
-    whole = "package(/^pyralog(-tests|-simulator)?$/)"
-    parts = [f"package(=pyralog-{crate})" for crate in crates]
-    parts.append(f"{whole} & test(/^(scenarios::)?({'|'.join(modules)})::/)")
-    return Selection(filterset=" | ".join(parts))
 
 
 def of_path(path: Path) -> Selection:

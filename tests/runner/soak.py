@@ -1,89 +1,118 @@
-"""Runs tests with random seeds and more repetitions, and the tests of planted bugs.
+"""Runs tier 3 of the tests, the planted bugs, and all other tests with random seeds.
 
-The minutes begin after the build. The planted bugs run first, and all of them. Then the other kinds
-of tests get equal shares, each with its tests in a random order.
-The last round is not interrupted, so it can end some minutes later.
+It begins with the tests that have passed longest ago, so that short soaks take turns with all of
+them. The minutes begin after the build. The last round is not interrupted.
 """
 
 import argparse
+import json
 import random
 import re
 import sys
 import time
+from collections import Counter
 from dataclasses import dataclass, field
+from pathlib import Path
 
-from . import machine, nextest, tools
+from . import machine, nextest, planted_bugs, tools
 from .nextest import Test
+from .paths import TARGET
 from .results import Results
 from .selection import select
 
 SEED_MAX = 1_000_000_000
-# A test belongs to the first kind whose pattern is in "BINARY NAME REASON". The number says how
-# many of its tests make a round on each processor.
-KINDS = {
-    "planted bugs and long tests": (r" soak\b", sys.maxsize),
-    "whole Pyramids": (r"^pyralog-pyramids", 1),
-    "simulations": (r"^pyralog-simulator::", 3),
-    "real processes under seeded faults": (
-        r"^pyralog-(tests|examples)::\S+ \S*"
-        r"(kill|power_cuts|failover::|tiers::|workload|bank|pipeline|histories|agreement|::faults)",
-        1,
-    ),
-    "other tests of real processes": (r"^pyralog(-tests|-examples)?::", 5),
-    "tests inside a process": ("", 150),
-}
+# The time of each job's last pass, in seconds since 1970.
+LAST_PASSES = TARGET / "last-passes.json"
 
 
-@dataclass
+@dataclass(frozen=True)
 class Kind:
+    """`round_jobs` says how many jobs make a round on each processor."""
+
     name: str
-    round_tests: int
-    tests: list[Test] = field(default_factory=list)
-    waiting: list[Test] = field(default_factory=list)
-    runs: int = 0
-    seconds: float = 0
+    round_jobs: int
+    variables: dict[str, str] = field(default_factory=dict, compare=False)
 
-    def next_round(self) -> list[Test]:
-        """No test runs again before all others have run."""
-        waiting = self.waiting or random.sample(self.tests, len(self.tests))
-        chosen, self.waiting = waiting[: self.round_tests], waiting[self.round_tests :]
-        self.runs += len(chosen)
-        return chosen
 
-    def has_work(self) -> bool:
-        """The tests of planted bugs have fixed seeds, so they run only once."""
-        return bool(self.tests) and not (
-            self.tests[0].reason.startswith("soak") and self.runs >= len(self.tests)
-        )
+TIER_3 = Kind("tier 3", 3)
+PLANTED_BUGS = Kind("planted bugs of whole nodes", 20)
+WHOLE_PYRAMIDS = Kind("whole Pyramids", 1)
+SIMULATIONS = Kind("simulations of parts", 3)
+TIER_1 = Kind("tier 1", 100)
+# The scheduler changes threads only where they wait, so it finds no race between two instructions.
+REAL_THREADS = Kind("actors on real threads", 100, {"PYRALOG_REAL_THREADS": "1"})
+TIER_2 = Kind("tier 2", 5)
+# The packages whose unit tests run under the scheduler are in these folders.
+ACTOR_FOLDERS = ("actors", "supervisors")
+
+
+@dataclass(frozen=True)
+class Job:
+    kind: Kind
+    test: Test
+    bug: str = ""
+
+    @property
+    def key(self) -> str:
+        return f"{self.kind.name}: {self.bug or f'{self.test.binary} {self.test.name}'}"
+
+
+def kinds_of(test: Test) -> list[Kind]:
+    if test.tier == 3:
+        return [TIER_3]
+    if test.package in ("pyralog-pyramids", "pyralog-simulator"):
+        return [WHOLE_PYRAMIDS if test.package == "pyralog-pyramids" else SIMULATIONS]
+    if test.tier == 2:
+        return [TIER_2]
+    crate = test.package.removeprefix("pyralog-")
+    is_of_actors = any(Path(folder, crate).is_dir() for folder in ACTOR_FOLDERS)
+    return [TIER_1, REAL_THREADS] if is_of_actors else [TIER_1]
 
 
 def why_skipped(test: Test, minutes: int) -> str | None:
     if (long := re.match(r"soak of (\d+) minutes", test.reason)) and minutes < int(long[1]):
         return f"needs a {long[0]}"
-    if test.reason.startswith("release check"):
-        return "a part of .ci/run --full"
     return machine.lacks(test.reason)
 
 
-def sort_into_kinds(tests: list[Test]) -> list[Kind]:
-    kinds = {
-        pattern: Kind(name, count * machine.processors())
-        for name, (pattern, count) in KINDS.items()
-    }
-    for test in tests:
-        text = f"{test.binary} {test.name} {test.reason}"
-        next(kind for pattern, kind in kinds.items() if re.search(pattern, text)).tests.append(test)
-    return [kind for kind in kinds.values() if kind.tests]
+def run_round(jobs: list[Job], results: Results) -> list[Job]:
+    """The jobs have one kind. Returns those that have passed."""
+    kind, seed = jobs[0].kind, random.randrange(1, SEED_MAX)
+    print(f"\n=== {kind.name}, PYRALOG_SOAK={seed}")
+    if kind == PLANTED_BUGS:
+        found = planted_bugs.run({job.bug: job.test for job in jobs}, results)
+        return [job for job in jobs if job.bug in found]
+    passed = results.run([job.test for job in jobs], {"PYRALOG_SOAK": str(seed), **kind.variables})
+    return [job for job in jobs if job.test in passed]
 
 
-def run_rounds(kinds: list[Kind], minutes: int, results: Results) -> None:
-    end = time.monotonic() + 60 * minutes
-    while (began := time.monotonic()) < end and any(map(Kind.has_work, kinds)):
-        kind = min(filter(Kind.has_work, kinds), key=lambda one: one.seconds)
-        seed, tests = random.randrange(1, SEED_MAX), kind.next_round()
-        print(f"\n=== {kind.name}, PYRALOG_SOAK={seed}, {(end - began) / 60:.0f} minutes left")
-        results.run(tests, {"PYRALOG_SOAK": str(seed)})
-        kind.seconds += time.monotonic() - began
+def run_rounds(jobs: list[Job], minutes: int, results: Results) -> None:
+    """No job runs again before all others have run. Among jobs of one age, kinds take turns."""
+    passes = json.loads(nextest.read_text(LAST_PASSES) or "{}")
+    end, waiting = time.monotonic() + 60 * minutes, random.sample(jobs, len(jobs))
+    runs: Counter[Kind] = Counter()
+    seconds = {job.kind: 0.0 for job in jobs}
+    while waiting and (began := time.monotonic()) < end:
+        waiting.sort(key=lambda job: (passes.get(job.key, 0), seconds[job.kind]))
+        kind = waiting[0].kind
+        chosen = [job for job in waiting if job.kind == kind][
+            : kind.round_jobs * machine.processors()
+        ]
+        passes.update({job.key: time.time() for job in run_round(chosen, results)})
+        LAST_PASSES.write_text(json.dumps(passes, indent=0))
+        runs[kind] += len(chosen)
+        seconds[kind] += time.monotonic() - began
+        # A planted bug has a fixed seed, so it runs only once.
+        again = [job for job in jobs if job.kind != PLANTED_BUGS and not job.test.has_fixed_seed]
+        waiting = [job for job in waiting if job not in chosen] or again
+    for kind, count in Counter(job.kind for job in jobs).items():
+        results.notes.append(
+            f"{kind.name}: {runs[kind]} runs of {count}, {seconds[kind] / 60:.1f} minutes"
+        )
+        if runs[kind] < count:
+            results.skipped["not reached in these minutes"] += [
+                job.test for job in waiting if job.kind == kind
+            ]
 
 
 def main() -> int:
@@ -102,19 +131,14 @@ def main() -> int:
     for test in nextest.list_tests(selection):
         (results.skipped[why] if (why := why_skipped(test, given.minutes)) else chosen).append(test)
     tools.install_clients_for(chosen)
-    kinds = sort_into_kinds(chosen)
+    jobs = [Job(kind, test) for test in chosen for kind in kinds_of(test)]
+    jobs += [Job(PLANTED_BUGS, test, bug) for bug, test in planted_bugs.among(chosen).items()]
     try:
-        run_rounds(kinds, given.minutes, results)
+        run_rounds(jobs, given.minutes, results)
     except KeyboardInterrupt:
         results.notes.append("the soak was interrupted")
         results.finish()
         return 130
-    for kind in kinds:
-        results.notes.append(
-            f"{kind.name}: {kind.runs} runs of {len(kind.tests)} tests, {kind.seconds / 60:.1f} minutes"
-        )
-        if kind.runs < len(kind.tests):
-            results.skipped["not reached in these minutes"] += kind.waiting or kind.tests
     return results.finish()
 
 

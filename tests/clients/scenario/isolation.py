@@ -5,8 +5,10 @@ ends all that it has started. Its environment has no keys and no proxy settings.
 """
 
 import os
+import signal
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 INSIDE = "--inside-namespaces"
@@ -30,3 +32,13 @@ def start_loopback() -> None:
     if subprocess.check_output(["ip", "link", "show", "up"]).strip():
         raise SystemExit("this is not a new network namespace")
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+
+
+def end_other_processes() -> None:
+    """The kernel would end them too, but would then count their processor time for nobody."""
+    if os.getpid() != 1:
+        raise SystemExit("this is not the first process of a namespace")
+    with suppress(ProcessLookupError, ChildProcessError):
+        os.kill(-1, signal.SIGKILL)
+        while True:
+            os.wait()

@@ -62,6 +62,7 @@ def main(
     if given.inside_namespaces:
         isolation.start_loopback()
         scenarios[given.scenario](Site(given.binary, given.folder, given.seed))
+        isolation.end_other_processes()
         return
     folder = Path(tempfile.mkdtemp(prefix=f"{package}-{given.scenario}-"))
     timeout_s = timeouts_s.get(given.scenario, SCENARIO_TIMEOUT_S)

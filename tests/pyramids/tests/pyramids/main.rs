@@ -1,4 +1,4 @@
-//! Whole Pyramids in one process, under seeded faults. `docs/testing.md` describes these runs.
+//! Whole Pyramids in one process, under seeded faults. This crate's README describes these runs.
 //!
 //! ```text
 //!   seeds ── a child process for each seed ──▶ run

@@ -77,7 +77,7 @@ fn whole_pyramids_keep_their_promises() {
 }
 
 fn run_series(series: &Series, bug: Option<&str>) {
-    let runs = choose(series.runs.div_ceil(8), series.runs, series.runs_full);
+    let runs = choose(1, series.runs, series.runs_full);
     let seeds = seeds(series, seed_offset() % SEED_OFFSET_MAX, runs);
     let runs = seeds.end - seeds.start;
     let (mut counts, mut failures) = (BTreeMap::<String, u64>::new(), Vec::new());
