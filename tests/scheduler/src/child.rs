@@ -31,6 +31,11 @@ pub fn child_seed() -> Option<u64> {
     number(PROCESSOR_VARIABLE).map(|_| seed())
 }
 
+/// True if the tests with the attribute [`macro@crate::test`] run without the scheduler.
+pub fn uses_real_threads() -> bool {
+    number("PYRALOG_REAL_THREADS") == Some(1)
+}
+
 /// Runs the body of the calling test in simulated time.
 ///
 /// # Panics
@@ -56,7 +61,7 @@ pub fn run_test(body: impl FnOnce() + Send + 'static) {
 pub fn become_child(body: impl FnOnce() + Send + 'static) -> ! {
     wait_for_idle_harness();
     system_calls::use_one_processor(number(PROCESSOR_VARIABLE).expect("this is a child") as usize);
-    system_calls::forbid_priority_changes();
+    system_calls::filter_system_calls();
     threads::start(seed());
     // This thread has seeded its hash maps before, so the test gets a new one.
     let thread = std::thread::Builder::new().name("test".into()).stack_size(16 << 20).spawn(body);

@@ -13,6 +13,9 @@
 //! connections stay in the memory of the program: every address is free, and none of a real machine can be reached.
 //! Its files are real, but have the simulated time, and are never synced.
 //!
+//! A test of actors gets the scheduler through the attribute [`macro@test`]. Threads change only where they wait, so the
+//! soak also runs those tests on real threads and in real time, with `PYRALOG_REAL_THREADS=1`.
+//!
 //! This works on Linux, on x86-64 and AArch64.
 
 #![allow(clippy::disallowed_methods, reason = "this crate is below the product's threads and time")]
@@ -29,9 +32,13 @@ mod surroundings;
 mod system_calls;
 mod threads;
 
-pub use child::{ChildOutcome, TestChild, become_child, child_seed, run_test, seed};
+pub use child::{
+    ChildOutcome, TestChild, become_child, child_seed, run_test, seed, uses_real_threads,
+};
+pub use pyralog_macros::test;
 pub use surroundings::Surroundings;
 
+use std::pin::Pin;
 use std::time::Duration;
 
 /// A thread and all threads that descend from it.
@@ -46,6 +53,20 @@ pub fn elapsed() -> Duration {
 /// Moves the wall clock of all processes forwards or backwards, as an operator or NTP can.
 pub fn step_wall_clock(millis: i64) {
     system_calls::step_wall_clock(millis * 1_000_000);
+}
+
+/// Lets other threads run whenever `body` is pending. The attribute [`macro@test`] wraps its test in this.
+///
+/// Under `block_on`, a loop around tokio's `yield_now` makes no system call, so no other thread would ever run.
+pub async fn yield_when_pending(mut body: Pin<Box<dyn Future<Output = ()>>>) {
+    let poll = std::future::poll_fn(|context| {
+        let poll = body.as_mut().poll(context);
+        if poll.is_pending() && threads::is_scheduled() {
+            threads::yield_now();
+        }
+        poll
+    });
+    poll.await
 }
 
 impl SimProcess {

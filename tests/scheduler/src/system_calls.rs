@@ -348,10 +348,12 @@ pub(crate) fn use_one_processor(index: usize) {
     }
 }
 
-/// All threads wait for the one that runs. On a busy machine, a thread that has lowered its priority
-/// would delay them for seconds. So a seccomp filter makes such changes fail, as they do for a user
-/// without the permission. Without the filter, runs are only slower.
-pub(crate) fn forbid_priority_changes() {
+/// Installs a seccomp filter for two kinds of system calls, which rustix makes without the C library.
+///
+/// - A change of priority fails, as it does for a user without the permission. All threads wait for the one that
+///   runs, so on a busy machine a thread with a low priority would delay them for seconds.
+/// - Setting an option of TCP succeeds and does nothing, because simulated sockets are Unix sockets.
+pub(crate) fn filter_system_calls() {
     /// `struct sock_filter`: code, two jump distances, and operand.
     #[repr(C)]
     struct Instruction(u16, u8, u8, u32);
@@ -362,16 +364,23 @@ pub(crate) fn forbid_priority_changes() {
     const JUMP_IF_EQUAL: u16 = 0x15;
     const RETURN: u16 = 0x06;
     const ALLOW: u32 = 0x7fff_0000;
-    const FAIL: u32 = 0x0005_0000;
+    /// The call is skipped. The low bits are its error number, and 0 is a success.
+    const SKIP: u32 = 0x0005_0000;
+    /// The offset of the second argument in `struct seccomp_data`.
+    const SECOND_ARGUMENT: u32 = 24;
     const PR_SET_SECCOMP: c_int = 22;
     const PR_SET_NO_NEW_PRIVS: c_int = 38;
     const SECCOMP_MODE_FILTER: c_ulong = 2;
     let filter = [
         Instruction(LOAD_WORD, 0, 0, 0),
-        Instruction(JUMP_IF_EQUAL, 2, 0, libc::SYS_setpriority as u32),
-        Instruction(JUMP_IF_EQUAL, 1, 0, libc::SYS_sched_setscheduler as u32),
+        Instruction(JUMP_IF_EQUAL, 6, 0, libc::SYS_setpriority as u32),
+        Instruction(JUMP_IF_EQUAL, 5, 0, libc::SYS_sched_setscheduler as u32),
+        Instruction(JUMP_IF_EQUAL, 0, 3, libc::SYS_setsockopt as u32),
+        Instruction(LOAD_WORD, 0, 0, SECOND_ARGUMENT),
+        Instruction(JUMP_IF_EQUAL, 0, 1, libc::IPPROTO_TCP as u32),
+        Instruction(RETURN, 0, 0, SKIP),
         Instruction(RETURN, 0, 0, ALLOW),
-        Instruction(RETURN, 0, 0, FAIL | EPERM),
+        Instruction(RETURN, 0, 0, SKIP | EPERM),
     ];
     let (program, zero): (_, c_ulong) = (Program(filter.len() as u16, filter.as_ptr()), 0);
     // SAFETY: the kernel copies the program during the call.

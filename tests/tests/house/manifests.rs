@@ -12,6 +12,8 @@ const ACTORS_FROM_LEVEL: i64 = 2;
 const DEPENDENCIES: [&str; 3] = ["dependencies", "dev-dependencies", "build-dependencies"];
 /// The languages of code blocks that rustdoc does not run.
 const NOT_RUST: [&str; 5] = ["text", "sh", "toml", "json", "sql"];
+/// The beginnings of the attributes that make a function a test.
+const TEST_ATTRIBUTES: [&str; 3] = ["#[test]", "#[tokio::test", "#[pyralog_scheduler::test"];
 
 struct Manifest {
     path: String,
@@ -163,7 +165,7 @@ fn tests_that_never_run(manifest: &SourceFile, sources: &[SourceFile]) -> Vec<St
             line.trim().strip_prefix("//")?.strip_prefix(['/', '!'])?.trim().strip_prefix("```")
         });
         let has_example = fences.step_by(2).any(|language| !NOT_RUST.contains(&language));
-        let has_test = text.contains("#[test]") || text.contains("#[tokio::test");
+        let has_test = TEST_ATTRIBUTES.iter().any(|attribute| text.contains(attribute));
         for (key, is_needed) in [("test", has_test), ("doctest", has_example)] {
             if is_needed && is_off(key) {
                 violations.push(format!("{path}: remove `{key} = false` from {}", manifest.path));
@@ -186,4 +188,6 @@ fn no_manifest_switches_existing_tests_off() {
     let violations = tests_that_never_run(&manifest, &planted);
     assert_violation(&violations, "`test = false`");
     assert_violation(&violations, "`doctest = false`");
+    let planted = [SourceFile::new("a/src/b.rs", "#[pyralog_scheduler::test]")];
+    assert_violation(&tests_that_never_run(&manifest, &planted), "`test = false`");
 }
