@@ -203,7 +203,7 @@ async fn read_all(store: &StoreHandle, log: &Arc<PartitionLog>) -> u64 {
     records
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_killed_store_recovers_everything_it_acknowledged() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -223,7 +223,7 @@ async fn a_killed_store_recovers_everything_it_acknowledged() {
     assert_eq!(running.append(&mut writer, b"more").await.unwrap(), Offset(50));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_failed_sync_is_final_for_the_process_but_reads_go_on() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -243,7 +243,7 @@ async fn a_failed_sync_is_final_for_the_process_but_reads_go_on() {
     assert!(fixture.start().await.is_err(), "a restart must not forget the failure");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_full_disk_refuses_and_resumes() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -270,7 +270,9 @@ async fn a_full_disk_refuses_and_resumes() {
             let mut again = running.writer().await;
             match running.append(&mut again, &value).await {
                 Ok(base) => return base,
-                Err(LogError::DiskFull { .. }) => tokio::task::yield_now().await,
+                Err(LogError::DiskFull { .. }) => {
+                    tokio::time::sleep(Duration::from_millis(1)).await
+                }
                 Err(other) => panic!("{other}"),
             }
         }
@@ -279,7 +281,7 @@ async fn a_full_disk_refuses_and_resumes() {
     assert_eq!(base, Offset(stored));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_failed_sync_of_a_directory_is_final() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -301,7 +303,7 @@ async fn a_failed_sync_of_a_directory_is_final() {
     running.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_failure_elsewhere_in_the_data_directory_stops_the_store() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -322,7 +324,7 @@ async fn a_failure_elsewhere_in_the_data_directory_stops_the_store() {
     assert!(fixture.start().await.is_err());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_scrub_finds_damage_and_changes_nothing_else() {
     let mut fixture = StoreFixture::new();
     (fixture.options.segment_bytes, fixture.options.scrub_interval) = (1_000, Duration::ZERO);
@@ -357,7 +359,7 @@ async fn a_scrub_finds_damage_and_changes_nothing_else() {
     assert!(matches!(store.scrub().await, Err(LogError::Closed)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn partitions_that_are_created_together_share_their_syncs() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();

@@ -183,7 +183,7 @@ async fn append(shen: &Shen, id: PartitionId) -> Result<Offset, ApiError> {
     Ok(shen.records().append(id, batch(b"x")).await?.await?.base_offset)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn reads_are_repeated_at_the_next_leader() {
     let nodes = Nodes::start().await;
     let (id, client) = (nodes.led_there, nodes.here.for_all_nodes());
@@ -210,7 +210,7 @@ async fn reads_are_repeated_at_the_next_leader() {
     nodes.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_append_is_repeated_only_if_it_was_not_executed() {
     let nodes = Nodes::start().await;
     let (id, client) = (nodes.led_there, nodes.here.for_all_nodes());
@@ -229,7 +229,7 @@ async fn an_append_is_repeated_only_if_it_was_not_executed() {
     nodes.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_leadership_ends_for_good() {
     let nodes = Nodes::start().await;
     let (id, shen) = (nodes.led_here, &nodes.here);
@@ -253,7 +253,7 @@ async fn a_leadership_ends_for_good() {
     nodes.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_offset_is_denied_only_by_the_leader() {
     let nodes = Nodes::start().await;
     let (id, shen) = (nodes.led_here, &nodes.here);
@@ -267,7 +267,7 @@ async fn an_offset_is_denied_only_by_the_leader() {
     nodes.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn followed_partitions_go_on_when_the_leader_changes() {
     let nodes = Nodes::start().await;
     let id = nodes.led_there;

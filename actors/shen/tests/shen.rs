@@ -82,13 +82,13 @@ fn batch(value: &[u8]) -> Vec<(BatchHeader, Bytes)> {
 async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let waited = tokio::time::timeout(Duration::from_secs(10), async {
         while !holds() {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
     waited.await.unwrap_or_else(|_| panic!("not within 10 s: {what}"));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn appended_records_are_read_back_after_a_restart() {
     let fixture = machine();
     let node = TestNode::start(&fixture).await;
@@ -111,7 +111,7 @@ async fn appended_records_are_read_back_after_a_restart() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_reader_is_notified_when_the_high_watermark_moves() {
     let node = TestNode::start(&machine()).await;
     let id = node.create("told", 1).await.unwrap();
@@ -122,7 +122,7 @@ async fn a_reader_is_notified_when_the_high_watermark_moves() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn offsets_have_no_gap_after_a_refused_append() {
     let node = TestNode::start(&machine()).await;
     let id = node.create("refused", 1).await.unwrap();
@@ -149,13 +149,14 @@ async fn offsets_have_no_gap_after_a_refused_append() {
             if let Ok(offset) = node.append(id, b"again").await {
                 return offset;
             }
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
     assert_eq!(resumed.await.unwrap(), Offset(stored));
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn deleting_a_log_removes_its_files_and_retires_its_number() {
     let fixture = machine();
     let node = TestNode::start(&fixture).await;
@@ -172,7 +173,7 @@ async fn deleting_a_log_removes_its_files_and_retires_its_number() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_killed_partition_restarts_in_a_higher_epoch_with_all_records() {
     let node = TestNode::start(&machine()).await;
     let id = node.create("healed", 1).await.unwrap();
@@ -195,7 +196,7 @@ async fn a_killed_partition_restarts_in_a_higher_epoch_with_all_records() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_store_is_not_started_under_another_directory() {
     let fixture = machine();
     let node = TestNode::start(&fixture).await;
@@ -218,7 +219,7 @@ async fn a_store_is_not_started_under_another_directory() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn without_an_obelisk_logs_are_served_but_not_created() {
     let fixture = machine();
     let node = TestNode::start(&fixture).await;
@@ -239,7 +240,7 @@ async fn without_an_obelisk_logs_are_served_but_not_created() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_node_serves_only_the_partitions_placed_on_it() {
     let fixture = machine();
     let node = TestNode::start(&fixture).await;
@@ -267,7 +268,7 @@ async fn a_node_serves_only_the_partitions_placed_on_it() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn logs_are_created_after_the_directory_copy_was_killed() {
     let fixture = machine();
     let node = TestNode::start(&fixture).await;
@@ -278,14 +279,14 @@ async fn logs_are_created_after_the_directory_copy_was_killed() {
         if call_t!(node.pyramid.coordination, kill, 5_000).unwrap().is_ok() {
             break;
         }
-        tokio::task::yield_now().await;
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
     let id = node.create("after", 1).await.unwrap();
     node.append(id, b"x").await.unwrap();
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn impossible_requests_get_their_error_codes() {
     let node = TestNode::start(&machine()).await;
     node.create("one", 3).await.unwrap();
@@ -303,7 +304,7 @@ async fn impossible_requests_get_their_error_codes() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn appends_recover_from_a_full_disk_under_load() {
     let node = TestNode::start(&machine()).await;
     let id = node.create("storm", 1).await.unwrap();
@@ -314,7 +315,9 @@ async fn appends_recover_from_a_full_disk_under_load() {
     // Many callers send without a pause. The segment writer takes a moment to notice that there is
     // room. After that no append may be refused because another one was.
     let calm = tokio::time::timeout(Duration::from_secs(20), async {
-        while refusals(&node, id).await > 0 {}
+        while refusals(&node, id).await > 0 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     });
     calm.await.expect("refusals cause further refusals");
     node.kill().await;
@@ -340,7 +343,7 @@ async fn refusals(node: &TestNode, id: PartitionId) -> u32 {
     callers.join_all().await.into_iter().sum()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_log_refused_on_a_full_disk_is_created_later() {
     let node = TestNode::start(&machine()).await;
     let id = node.create("first", 1).await.unwrap();
@@ -365,6 +368,7 @@ async fn a_log_refused_on_a_full_disk_is_created_later() {
                 }
                 Err(_) => {}
             }
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
     let second = made.await.unwrap();

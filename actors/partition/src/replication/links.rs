@@ -484,7 +484,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn a_peer_is_dialled_again_after_a_panic() {
         let (peer, mut directory) = (StoreId(2), Directory::default());
         let (name, advertised) =

@@ -173,7 +173,7 @@ fn in_session(batch: &Bytes, session: i64, epoch: i16, sequence: i32) -> Bytes {
 async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let waited = tokio::time::timeout(Duration::from_secs(20), async {
         while !holds() {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
     waited.await.unwrap_or_else(|_| panic!("not in time: {what}"));
@@ -201,7 +201,7 @@ async fn producer(partition: Arc<ServedPartition>, value: Bytes, sequences: i32)
                     let retryable =
                         [ErrorCode::DiskFull, ErrorCode::Overloaded, ErrorCode::SequenceGap];
                     assert!(retryable.contains(&error.code), "{error:?}");
-                    tokio::task::yield_now().await;
+                    tokio::time::sleep(Duration::from_millis(1)).await;
                 }
             }
         }
@@ -209,23 +209,21 @@ async fn producer(partition: Arc<ServedPartition>, value: Bytes, sequences: i32)
     offsets
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 4)]
 async fn retries_over_four_connections_are_stored_once_on_a_disk_that_fills_up() {
     const SEQUENCES: i32 = 300;
     let test = TestPartition::start(PartitionServices::default(), true).await;
     let value = batch(1, &[7; 4 << 10]);
+    // Appends must take time, so that the disk fills up between them.
+    test.disk.set_sync_time(Duration::from_millis(1));
     let done = Arc::new(AtomicBool::new(false));
     let (disk, over) = (test.disk.clone(), Arc::clone(&done));
     let filling = tokio::spawn(async move {
         while !over.load(Ordering::Relaxed) {
             disk.set_capacity(disk.used_bytes());
-            for _ in 0..200 {
-                tokio::task::yield_now().await;
-            }
+            tokio::time::sleep(Duration::from_millis(7)).await;
             disk.set_capacity(u64::MAX);
-            for _ in 0..200 {
-                tokio::task::yield_now().await;
-            }
+            tokio::time::sleep(Duration::from_millis(4)).await;
         }
         disk.set_capacity(u64::MAX);
     });
@@ -247,7 +245,7 @@ async fn retries_over_four_connections_are_stored_once_on_a_disk_that_fills_up()
     assert!(metrics.duplicates > 0 && metrics.refused > 0, "{metrics:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_session_begins_with_its_first_batch_after_a_refusal() {
     let test = TestPartition::start(PartitionServices::default(), true).await;
     let value = batch(1, &[7; 4 << 10]);
@@ -265,6 +263,7 @@ async fn a_session_begins_with_its_first_batch_after_a_refusal() {
             Ok(offset) => break offset,
             Err(error) => assert_eq!(error.code, ErrorCode::DiskFull, "{error}"),
         }
+        tokio::time::sleep(Duration::from_millis(1)).await;
     };
     assert_eq!(send(1).await.unwrap(), first.plus(1));
 }
@@ -295,7 +294,7 @@ impl ScarabIdSource for OddIds {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn batches_have_increasing_ids_and_a_retry_claims_none() {
     let ids = Arc::new(OddIds::default());
     let with_ids = || PartitionServices { ids: Some(ids.clone()), ..PartitionServices::default() };
@@ -316,7 +315,7 @@ async fn batches_have_increasing_ids_and_a_retry_claims_none() {
     assert_eq!(ids.claims.load(Ordering::Relaxed), 7);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn batches_of_one_append_have_consecutive_ids() {
     struct Fixed;
     impl ScarabIdSource for Fixed {
@@ -334,7 +333,7 @@ async fn batches_of_one_append_have_consecutive_ids() {
     assert_eq!(bases, [8_190, ScarabId(8_190).nth(3).0]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_forgotten_session_may_continue_at_any_sequence() {
     let services = PartitionServices {
         producer_id_expiration: Duration::from_millis(100),
@@ -351,7 +350,7 @@ async fn a_forgotten_session_may_continue_at_any_sequence() {
     assert_eq!(test.store.metrics().sequences_refused, 0);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_new_leader_stores_the_first_batches_of_a_producer_in_order() {
     let test = TestPartition::start(PartitionServices::default(), true).await;
     let (leader, value) = (test.next_leader(PartitionServices::default()).await, batch(1, b"x"));
@@ -386,7 +385,7 @@ impl ScarabIdSource for ClockIds {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn ids_increase_under_a_leader_whose_clock_is_behind() {
     let with_clock = |ahead_ms| PartitionServices {
         ids: Some(Arc::new(ClockIds(RealClock::default(), ahead_ms))),
@@ -417,7 +416,7 @@ impl EpochLabelSource for Labels {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_leader_epoch_gets_a_label_once_there_is_one() {
     let test = TestPartition::start(PartitionServices::default(), true).await;
     assert_eq!(test.partition().epoch_label(), None);
@@ -429,7 +428,7 @@ async fn a_leader_epoch_gets_a_label_once_there_is_one() {
     eventually("the label is there", || test.partition().epoch_label() == Some(42)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn invalid_session_data_is_refused() {
     let test = TestPartition::start(PartitionServices::default(), true).await;
     let value = batch(1, b"x");
@@ -441,7 +440,7 @@ async fn invalid_session_data_is_refused() {
     assert!(test.stored().is_empty());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_hold_ends_after_the_queued_appends_and_delays_later_ones() {
     let test = TestPartition::start(PartitionServices::default(), false).await;
     let (partition, hold) = (test.partition(), crate::AppendHold::default());

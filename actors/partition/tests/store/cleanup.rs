@@ -53,7 +53,7 @@ async fn run_cleanup_twice(fixture: &StoreFixture, running: &RunningStore) {
     running.store.run_cleanup().await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn retention_removes_old_records() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -97,7 +97,7 @@ fn assert_kept_to_size(log: &PartitionLog) {
     assert!((BYTES_MAX..BYTES_MAX + SMALL).contains(&segment_bytes), "{segment_bytes}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn retention_by_size_needs_no_appends() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -108,7 +108,7 @@ async fn retention_by_size_needs_no_appends() {
     assert_kept_to_size(&writer.log);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn retention_removes_segments_on_a_full_disk() {
     let fixture = StoreFixture::new();
     let running = fixture.start_with_reserve().await.unwrap();
@@ -133,7 +133,7 @@ async fn retention_removes_segments_on_a_full_disk() {
     assert!((BYTES_MAX..BYTES_MAX + SMALL).contains(&bytes), "{segment_bytes} + {tail_bytes}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn recovery_uses_the_segment_size_of_the_log() {
     let mut fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -150,7 +150,7 @@ async fn recovery_uses_the_segment_size_of_the_log() {
 }
 
 /// Recovery may write a segment that is too large.
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_segment_that_is_too_large_is_sealed_without_an_append() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -166,7 +166,7 @@ async fn a_segment_that_is_too_large_is_sealed_without_an_append() {
     assert_eq!(offsets(&running.store, &writer.log).await, [55, 56, 57, 58, 59]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_quiet_log_is_compacted_soon_after_a_start() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -215,7 +215,7 @@ fn keep_an_hour(writer: &PartitionWriter) {
     writer.log.set_cleanup_settings(CleanupSettings { retention_ms, ..CleanupSettings::default() });
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_clock_that_is_wrong_for_a_while_removes_nothing() {
     let fixture = StoreFixture::new();
     let (running, writer) = kept_for_an_hour(&fixture).await;
@@ -233,7 +233,7 @@ async fn a_clock_that_is_wrong_for_a_while_removes_nothing() {
     assert_eq!(writer.log.bounds(), (Offset(60), Offset(60)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_start_with_a_wrong_clock_removes_nothing() {
     let fixture = StoreFixture::new();
     let (running, _) = kept_for_an_hour(&fixture).await;
@@ -265,7 +265,7 @@ async fn a_start_with_a_wrong_clock_removes_nothing() {
 }
 
 /// A data directory of an earlier version has no saved time.
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_store_that_has_saved_no_time_waits_before_it_removes() {
     let fixture = StoreFixture::new();
     let (running, _) = kept_for_an_hour(&fixture).await;
@@ -281,7 +281,7 @@ async fn a_store_that_has_saved_no_time_waits_before_it_removes() {
     assert_eq!(writer.log.bounds(), (Offset(60), Offset(60)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn cluster_time_overrules_a_wrong_clock() {
     let fixture = StoreFixture::new();
     let (running, writer) = kept_for_an_hour(&fixture).await;
@@ -299,7 +299,7 @@ async fn cluster_time_overrules_a_wrong_clock() {
 }
 
 /// As in Kafka, the age of a record follows from its timestamp, not from its arrival.
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn imported_old_records_expire_at_once() {
     let fixture = StoreFixture::new();
     let (running, mut writer) = kept_for_an_hour(&fixture).await;
@@ -317,7 +317,7 @@ async fn imported_old_records_expire_at_once() {
     assert_eq!(writer.log.bounds(), (Offset(61), Offset(61)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_log_is_compacted_while_it_is_written_and_read() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -344,7 +344,7 @@ async fn a_log_is_compacted_while_it_is_written_and_read() {
     assert_eq!(offsets(&running.store, &writer.log).await, [115, 116, 117, 118, 119]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn compaction_is_delayed_after_a_full_disk() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -361,7 +361,7 @@ async fn compaction_is_delayed_after_a_full_disk() {
     assert_eq!(offsets(&running.store, &writer.log).await.len(), 5);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_failed_sync_of_a_compacted_file_stops_the_store() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -375,7 +375,7 @@ async fn a_failed_sync_of_a_compacted_file_stops_the_store() {
     assert_eq!(offsets(&running.store, &writer.log).await.len(), 60, "reads go on");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn damage_is_reported_once() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -396,7 +396,7 @@ async fn damage_is_reported_once() {
     assert_eq!(fixture.health.get(), DiskHealth::Good);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_store_stops_during_a_compaction() {
     let mut fixture = StoreFixture::new();
     // Compaction would take twelve days.
@@ -414,7 +414,7 @@ async fn a_store_stops_during_a_compaction() {
     running.store.wake_cleanup();
     // The segment is sealed before it is compacted.
     while writer.log.sizes().tail_bytes > 0 {
-        tokio::task::yield_now().await;
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
     let ended = tokio::time::timeout(Duration::from_secs(30), async {
         running.actor.stop(None);
@@ -424,7 +424,7 @@ async fn a_store_stops_during_a_compaction() {
     assert!(running.gauges.has_ended_clean());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn old_records_expire_during_a_compaction() {
     let mut fixture = StoreFixture::new();
     // Compaction takes a second for each mebibyte.
@@ -452,12 +452,12 @@ async fn old_records_expire_during_a_compaction() {
     running.store.wake_cleanup();
     // This is the last partition to expire before the compaction begins.
     while !is_empty(&others[1]) {
-        tokio::task::yield_now().await;
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
     others[0].set_cleanup_settings(retention());
     fixture.clock.advance(fixture.cleanup.interval);
     while !is_empty(&others[0]) {
-        tokio::task::yield_now().await;
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
     assert_eq!(running.store.metrics().cleanup.compactions, 0, "the compaction is not finished");
     running.kill().await;

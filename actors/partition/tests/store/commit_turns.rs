@@ -18,7 +18,7 @@ fn connection_runtime() -> Runtime {
     runtime
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn requests_that_are_ready_together_share_a_sync() {
     let running = StoreFixture::new().start().await.unwrap();
     let mut requests = Vec::new();
@@ -45,7 +45,7 @@ async fn requests_that_are_ready_together_share_a_sync() {
     assert_eq!(running.store.metrics().rounds, before + 1);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 #[expect(clippy::async_yields_async, reason = "the response comes after the end of the runtime")]
 async fn the_committer_finishes_the_requests_of_a_thread_that_ends() {
     let running = StoreFixture::new().start().await.unwrap();
@@ -63,7 +63,7 @@ async fn the_committer_finishes_the_requests_of_a_thread_that_ends() {
     assert!(matches!(response, CommitterResponse::Appended(_)), "{response:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_thread_goes_on_during_the_sync_of_a_delegated_request() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();

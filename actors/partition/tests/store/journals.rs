@@ -34,7 +34,7 @@ fn journals(writers: &[PartitionWriter]) -> Vec<usize> {
     writers.iter().map(|writer| writer.log.journal()).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn each_journal_keeps_its_replicas_over_a_power_cut() {
     let fixture = with_journals();
     let running = fixture.start().await.unwrap();
@@ -60,7 +60,7 @@ async fn each_journal_keeps_its_replicas_over_a_power_cut() {
     assert!(running.gauges.has_ended_clean());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_new_log_begins_above_the_epochs_of_other_journals() {
     let fixture = with_journals();
     let running = fixture.start().await.unwrap();
@@ -79,7 +79,7 @@ async fn a_new_log_begins_above_the_epochs_of_other_journals() {
     assert!(writers.iter().all(|writer| writer.log.highest_epoch() > LeaderEpoch(40)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_replica_that_is_created_again_may_get_another_journal() {
     let fixture = with_journals();
     let running = fixture.start().await.unwrap();
@@ -104,7 +104,7 @@ async fn a_replica_that_is_created_again_may_get_another_journal() {
     assert_eq!(read_all(&running.store, &running.store.partition(id).unwrap()).await, 2);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_replicas_of_a_lost_or_emptied_journal_are_known() {
     let fixture = with_journals();
     let running = fixture.start().await.unwrap();
@@ -122,7 +122,7 @@ async fn the_replicas_of_a_lost_or_emptied_journal_are_known() {
     assert!(refusal.contains("/disk2/journals/2 had 2 replicas"), "{refusal}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_folder_that_was_moved_to_another_journal_stops_the_start() {
     let fixture = with_journals();
     let running = fixture.start().await.unwrap();
@@ -136,7 +136,7 @@ async fn a_folder_that_was_moved_to_another_journal_stops_the_start() {
     assert!(refusal.contains("partition 1/1 belongs to both"), "{refusal}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_barrier_passes_all_journals() {
     let running = with_journals().start().await.unwrap();
     let writers = open_log(&running, 1, 3).await;

@@ -206,7 +206,7 @@ impl History {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn lookups_match_a_model_of_the_log() {
     let operations = pyralog_effort::choose(600, 600, 1_000);
     let (mut built, mut merged) = (0, 0);
@@ -228,7 +228,7 @@ async fn lookups_match_a_model_of_the_log() {
     assert!(built > histories && merged > 0, "{built} files built and {merged} merged");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn several_threads_index_all_partitions() {
     const PARTITIONS: u32 = 9;
     let mut fixture = StoreFixture::new();
@@ -264,7 +264,7 @@ async fn several_threads_index_all_partitions() {
 }
 
 /// The records are deleted before they are indexed.
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_index_is_up_to_date_after_all_records_are_deleted() {
     let mut history = History::begin(0).await;
     for _ in 0..50 {
@@ -278,7 +278,7 @@ async fn an_index_is_up_to_date_after_all_records_are_deleted() {
 }
 
 /// A few keys that change all the time: the index must not grow with the number of changes.
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_index_shrinks_after_compaction() {
     // This seed compacts the log.
     let mut history = History::begin(3).await;
@@ -303,7 +303,7 @@ async fn an_index_shrinks_after_compaction() {
     history.running.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn deleting_a_log_removes_its_index() {
     let mut history = History::begin(0).await;
     for _ in 0..100 {
@@ -319,7 +319,7 @@ async fn deleting_a_log_removes_its_index() {
     history.running.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_index_of_a_recreated_partition_begins_again() {
     let mut history = History::begin(0).await;
     for _ in 0..100 {
@@ -340,7 +340,7 @@ async fn the_index_of_a_recreated_partition_begins_again() {
     history.running.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_index_recovers_from_a_failed_write() {
     let mut history = History::begin(0).await;
     for _ in 0..200 {
@@ -363,7 +363,7 @@ async fn an_index_recovers_from_a_failed_write() {
     history.running.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn single_batches_are_read_from_mapped_segments() {
     const MAPPED_MAX: u64 = 7 << 20;
     let dir = tempfile::tempdir().unwrap();

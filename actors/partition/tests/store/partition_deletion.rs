@@ -4,7 +4,7 @@ use super::*;
 
 const FIRST_SEGMENT: &str = "/data/pyramid/logs/1/0/00000000000000000000.segment";
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_damaged_partition_begins_again_without_a_restart() {
     let mut fixture = StoreFixture::new();
     let other = PartitionId::new(1, 1);
@@ -44,7 +44,7 @@ async fn a_damaged_partition_begins_again_without_a_restart() {
     running.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_failed_deletion_does_not_allow_a_new_partition() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();

@@ -155,7 +155,7 @@ fn meta(fixture: &StoreFixture) -> MetaStore {
     MetaStore::open(Arc::new(fixture.disk.clone()), Path::new("/data/pyramid/meta.redb")).unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_index_finds_records_that_are_committed_after_a_restart() {
     for is_opened_by_lookup in [false, true] {
         let mut replica = Replica::start().await;
@@ -178,7 +178,7 @@ async fn an_index_finds_records_that_are_committed_after_a_restart() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_index_finds_records_that_replace_truncated_ones() {
     let mut replica = Replica::start().await;
     replica.put_many(5).await;
@@ -201,7 +201,7 @@ async fn truncate(replica: &mut Replica, end: u64) {
     replica.writer.end = Offset(end);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn index_files_of_an_earlier_release_are_rebuilt_once() {
     let mut replica = Replica::start().await;
     replica.put_many(60).await;
@@ -218,7 +218,7 @@ async fn index_files_of_an_earlier_release_are_rebuilt_once() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn compaction_keeps_a_committed_record_whose_successor_is_not_committed() {
     let mut replica = Replica::start().await;
     replica.put_many(40).await;
@@ -233,7 +233,7 @@ async fn compaction_keeps_a_committed_record_whose_successor_is_not_committed() 
     assert_eq!(replica.newest("k").await, Some(Offset(39)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_commit_offset_survives_a_stop_and_a_power_cut() {
     let mut replica = Replica::start().await;
     replica.put_many(5).await;
@@ -249,7 +249,7 @@ async fn the_commit_offset_survives_a_stop_and_a_power_cut() {
     assert_eq!(replica.cut_power().await.committed(), 6);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_commit_offset_of_records_that_were_replaced_is_not_used() {
     let mut replica = Replica::start().await;
     replica.put_many(5).await;
@@ -269,7 +269,7 @@ async fn a_commit_offset_of_records_that_were_replaced_is_not_used() {
     assert_eq!(Replica::start_in(fixture).await.committed(), 0);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn removed_tombstones_are_remembered_and_can_be_kept_for_a_while() {
     let mut replica = Replica::start().await;
     replica.put("gone", Some(b"1")).await;
@@ -298,7 +298,7 @@ async fn removed_tombstones_are_remembered_and_can_be_kept_for_a_while() {
     assert_eq!(replica.cut_power().await.writer.log.tombstones_removed_below(), Offset::ZERO);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_replica_of_a_compacted_log_knows_that_it_has_gaps() {
     for is_compacted in [false, true] {
         let (mut source, mut replica) = (Replica::start().await, Replica::start().await);
@@ -326,7 +326,7 @@ async fn a_replica_of_a_compacted_log_knows_that_it_has_gaps() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn every_kind_of_read_reports_damage_until_the_partition_is_deleted() {
     for kind in ["fetch", "scrub", "index", "compaction", "replica"] {
         let mut replica = Replica::start().await;
@@ -359,7 +359,7 @@ async fn every_kind_of_read_reports_damage_until_the_partition_is_deleted() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_read_that_fails_only_once_is_no_finding() {
     let mut replica = Replica::start().await;
     replica.put_many(60).await;
@@ -369,7 +369,7 @@ async fn a_read_that_fails_only_once_is_no_finding() {
     assert_eq!(replica.findings(), Vec::<String>::new());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_slow_sync_has_an_age_while_it_runs() {
     let mut replica = Replica::start().await;
     replica.fixture.disk.set_sync_time(Duration::from_millis(500));

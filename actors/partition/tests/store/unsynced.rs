@@ -7,7 +7,7 @@ use pyralog_partition::KeyLookup;
 const VALUE: [u8; 500] = [7; 500];
 const IDS: [(u64, Durability); 2] = [(1, Durability::PageCache), (2, Durability::Memory)];
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn unsynced_logs_keep_their_promise_after_a_kill_and_a_clean_stop() {
     let fixture = StoreFixture {
         options: LogOptions { offset_block: 64, ..StoreFixture::new().options },
@@ -45,7 +45,7 @@ async fn unsynced_logs_keep_their_promise_after_a_kill_and_a_clean_stop() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_durability_of_a_partition_cannot_change() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -68,7 +68,7 @@ async fn the_durability_of_a_partition_cannot_change() {
     assert!(matches!(gone, LogError::NotOpen(_)), "{gone}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_failed_sync_stops_unsynced_logs_too() {
     let fixture = StoreFixture::new();
     let running = fixture.start().await.unwrap();
@@ -82,7 +82,7 @@ async fn a_failed_sync_stops_unsynced_logs_too() {
     assert_eq!(read_all(&running.store, &writer.log).await, 1, "reads go on");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn unsynced_logs_work_without_synced_appends() {
     // The segment writer reports each reservation of offsets, and nobody reads the reports.
     let fixture = StoreFixture {
@@ -101,7 +101,7 @@ async fn unsynced_logs_work_without_synced_appends() {
     assert!(running.gauges.has_ended_clean());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_key_index_forgets_the_records_lost_in_a_power_cut() {
     const WRITTEN: u64 = 2_100;
     let keyed = |key: &str, n: u64| {

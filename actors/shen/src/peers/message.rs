@@ -228,7 +228,7 @@ mod tests {
         assert_eq!(read(&[2; 12], 12), Err(MessageError::Marker));
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn zeros_are_sent_while_the_message_is_not_ready() {
         let (finish, finished) = tokio::sync::oneshot::channel();
         let work = async {

@@ -360,7 +360,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn a_silent_node_is_dead_and_a_busy_one_is_not() {
         let call = |is_alive| {
             let node = Arc::new(SlowNode { is_alive });

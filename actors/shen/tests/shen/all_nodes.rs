@@ -147,7 +147,7 @@ async fn append(shen: &Shen, id: PartitionId, value: &[u8]) -> Result<Offset, Ap
     Ok(shen.records().append(id, batch(value)).await?.await?.base_offset)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn every_node_gives_the_same_answers_for_all_partitions() {
     let cluster = Cluster::start().await;
     for id in cluster.ids() {
@@ -217,7 +217,7 @@ async fn every_node_gives_the_same_answers_for_all_partitions() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_reader_is_notified_of_records_on_another_node() {
     let cluster = Cluster::start().await;
     let ids = [cluster.partition_of(0), cluster.partition_of(1)];
@@ -237,7 +237,7 @@ async fn a_reader_is_notified_of_records_on_another_node() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_dead_node_is_named_and_the_others_answer() {
     let cluster = Cluster::start().await;
     cluster.network.set("node-2", Health::Down);
@@ -261,7 +261,7 @@ async fn a_dead_node_is_named_and_the_others_answer() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_append_with_unknown_outcome_is_not_repeated() {
     let cluster = Cluster::start().await;
     cluster.network.set("node-2", Health::Breaks);
@@ -273,7 +273,7 @@ async fn an_append_with_unknown_outcome_is_not_repeated() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn records_of_other_nodes_are_checked_like_those_of_clients() {
     let cluster = Cluster::start().await;
     let id = cluster.partition_of(1);
@@ -305,7 +305,7 @@ impl NodeRequest for Repeat {
     type Response = String;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_typed_request_may_have_a_large_response_and_an_unknown_one_is_not_supported() {
     let cluster = Cluster::start().await;
     let node = cluster.nodes[1].shen.view().node();
@@ -316,7 +316,7 @@ async fn a_typed_request_may_have_a_large_response_and_an_unknown_one_is_not_sup
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn http_requests_are_forwarded() {
     let cluster = Cluster::start().await;
     let request = ForwardedRequest {

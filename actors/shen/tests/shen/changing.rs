@@ -22,7 +22,7 @@ async fn append_all(node: &TestNode, id: PartitionId, bytes: usize, count: usize
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn concurrent_creations_of_an_internal_log_get_the_same_log() {
     let fixture = machine();
     let node = TestNode::start(&fixture).await;
@@ -38,7 +38,7 @@ async fn concurrent_creations_of_an_internal_log_get_the_same_log() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn only_the_cluster_changes_internal_logs() {
     let node = TestNode::start(&machine()).await;
     let name: LogName = "__groups".parse().unwrap();
@@ -79,7 +79,7 @@ fn creation(name: &str, schema: Option<Schema>) -> CreateLog {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn changed_settings_apply_at_once_and_after_a_restart() {
     let fixture = machine();
     let node = TestNode::start(&fixture).await;
@@ -116,7 +116,7 @@ async fn changed_settings_apply_at_once_and_after_a_restart() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn concurrent_changes_of_settings_are_all_kept() {
     let node = TestNode::start(&machine()).await;
     let id = node.create("shared", 1).await.unwrap();
@@ -134,7 +134,7 @@ async fn concurrent_changes_of_settings_are_all_kept() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn added_partitions_are_served() {
     let fixture = machine();
     let node = TestNode::start(&fixture).await;
@@ -159,7 +159,7 @@ async fn added_partitions_are_served() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_extended_schema_survives_a_restart() {
     let fixture = machine();
     let node = TestNode::start(&fixture).await;
@@ -183,7 +183,7 @@ async fn an_extended_schema_survives_a_restart() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_moved_log_start_survives_a_power_cut() {
     let fixture = machine();
     let node = TestNode::start(&fixture).await;
@@ -217,7 +217,7 @@ async fn a_moved_log_start_survives_a_power_cut() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_end_offset_of_each_leader_epoch_is_known() {
     let fixture = machine();
     let mut begins = Vec::new();

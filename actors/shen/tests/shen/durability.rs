@@ -28,7 +28,7 @@ fn change(key: &str, value: Option<&str>) -> Vec<(String, Option<String>)> {
     vec![(key.to_owned(), value.map(str::to_owned))]
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn each_durability_keeps_its_promise_after_a_restart() {
     let fixture = machine();
     let node = TestNode::start(&fixture).await;
@@ -71,7 +71,7 @@ async fn each_durability_keeps_its_promise_after_a_restart() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_durability_of_a_log_cannot_change() {
     let node = TestNode::start(&machine()).await;
     let id = made(&node.shen, "fast", Durability::PageCache).await;
@@ -97,7 +97,7 @@ async fn the_durability_of_a_log_cannot_change() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_log_in_memory_is_not_compacted() {
     let node = TestNode::start(&machine()).await;
     let settings = [("cleanup.policy", "compact"), ("pyralog.durability", "memory")];

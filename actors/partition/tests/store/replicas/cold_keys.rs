@@ -133,7 +133,7 @@ async fn returned_replica() -> (Replica, Arc<Bucket>) {
     (replica, bucket)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_index_has_the_keys_of_a_transaction_whose_marker_the_replica_has_missed() {
     let (replica, _) = returned_replica().await;
     replica.complete_index().await;
@@ -142,7 +142,7 @@ async fn an_index_has_the_keys_of_a_transaction_whose_marker_the_replica_has_mis
     assert_eq!(replica.newest("later").await, Some(START));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn after_a_restart_an_index_waits_for_the_decided_start() {
     let (replica, bucket) = returned_replica().await;
     let replica = replica.restart().await;
@@ -156,7 +156,7 @@ async fn after_a_restart_an_index_waits_for_the_decided_start() {
     assert_eq!(replica.cold_balances().await, [NEW, OLD]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_abort_after_the_decided_start_needs_no_request_to_the_bucket() {
     let mut replica = Replica::start().await;
     let committed = replica.put("balance", Some(b"old")).await;
@@ -169,7 +169,7 @@ async fn an_abort_after_the_decided_start_needs_no_request_to_the_bucket() {
     assert_eq!((replica.newest("balance").await, bucket.requests()), (Some(committed), 0));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_index_that_has_believed_an_invented_marker_is_rebuilt_once() {
     let (replica, bucket) = returned_replica().await;
     // An earlier release compares with the stored start, and does not have the second marker file.
@@ -188,7 +188,7 @@ async fn an_index_that_has_believed_an_invented_marker_is_rebuilt_once() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_upgrade_keeps_the_index_of_a_log_that_is_not_tiered_or_has_no_transactions() {
     for is_tiered in [false, true] {
         let mut replica = Replica::start().await;
