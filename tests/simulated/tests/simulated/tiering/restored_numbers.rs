@@ -1,0 +1,78 @@
+//! Counters, fencing tokens, ids and timestamps do not go back with a restore.
+
+use super::{StartConnected, append_over_http, back_up, replace, with_bucket};
+use pyralog_simulated::*;
+use serde_json::json;
+use std::collections::BTreeMap;
+
+const HOUR_MS: i64 = 3_600_000;
+
+/// The next number of each kind.
+#[track_caller]
+fn take_numbers(cluster: &Cluster) -> BTreeMap<&'static str, u128> {
+    let requests = [
+        ("/v1/counters/exact", json!({ "mode": "exact" }), "last"),
+        ("/v1/counters/leased", json!({ "mode": "leased" }), "last"),
+        ("/v1/leases/report/acquire", json!({ "ttl_ms": 1 }), "fence"),
+        ("/v1/ids", json!({}), "last"),
+        ("/v1/timestamps/strict", json!({}), "last"),
+    ];
+    BTreeMap::from(requests.map(|(path, body, field)| {
+        let request = || cluster.request("POST", path, body.clone());
+        // After a restart, the earlier holder of the lease gets its time again.
+        let response = eventually(path, request, |one| one.error_code() != Some("lease-held"));
+        (path, response.ok()[field].to_string().trim_matches('"').parse().unwrap())
+    }))
+}
+
+#[track_caller]
+fn check_later_numbers(cluster: &Cluster, earlier: &BTreeMap<&str, u128>) {
+    for (path, number) in take_numbers(cluster) {
+        assert!(number > earlier[path], "{path}: {number} follows {}", earlier[path]);
+    }
+}
+
+#[test]
+fn nodes_from_archives_repeat_no_number() {
+    simulate(|| {
+        let (cluster, nodes) = (Cluster::plan().pyramids(1).start(), ["pyramid-1", OBELISK]);
+        take_numbers(&cluster);
+        let archives = nodes.map(|node| {
+            let archive = new_folder("archive");
+            cluster.stop(node);
+            copy_folder(&cluster.data_dir(node), &archive);
+            archive
+        });
+        cluster.start_all();
+        let earlier = take_numbers(&cluster);
+        assert!(earlier["/v1/counters/exact"] < 1 << 32, "an ordinary start skips nothing");
+        cluster.destroy();
+        for (node, archive) in nodes.iter().zip(archives) {
+            copy_folder(&archive, &cluster.data_dir(node));
+        }
+        cluster.start_with(&nodes, &["--restored"]);
+        check_later_numbers(&cluster, &earlier);
+    });
+}
+
+/// The clock of the old cluster is an hour ahead, which is longer than the lease of a lane.
+#[test]
+fn time_does_not_go_back_in_a_restored_cluster() {
+    simulate(|| {
+        step_wall_clock(HOUR_MS);
+        let old = with_bucket().pyramids(1).start_connected();
+        take_numbers(&old);
+        append_over_http(&old.log("events").create(&[]), "old");
+        back_up(&old);
+        let earlier = take_numbers(&old);
+        let plan = replace(&old);
+        step_wall_clock(-HOUR_MS);
+
+        let new = plan.pyramids(1).start_connected();
+        new.run(&["restore", "--from", old.id()]);
+        append_over_http(&new.log("events"), "new");
+        let by_id = "SELECT _value FROM events WHERE _scarab_id > 0 ORDER BY _scarab_id";
+        assert_eq!(new.sql(by_id), ["old", "new"]);
+        check_later_numbers(&new, &earlier);
+    });
+}
