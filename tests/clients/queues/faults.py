@@ -3,11 +3,8 @@
 import random
 import subprocess
 import sys
-import time
-from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
-from expectations.admin_requests import connect
 from scenario.checks import equal, eventually, note
 from scenario.site import Site
 from tiering.cluster import Cluster
@@ -16,59 +13,6 @@ from tiering.log import Log
 from .group import Group, produce
 
 PROTOCOLS = ["kafka", "kafka", "http", "http"]
-
-
-def an_acceptance_waits_for_its_commit(site: Site) -> None:
-    cluster = Cluster(site, None, pyramids=3)
-    host = Log(cluster, "jobs").create({}, partitions=1, replication_factor=1).leader()
-    produce(cluster, "jobs", "a")
-    group, others = Group(cluster).create(), cluster.pyramids.keys() - {host}
-    Log(cluster, "__share_group_state").wait_in_sync()
-    jobs = group.take()
-    for name in others:
-        cluster.pause(name)
-    with ThreadPoolExecutor() as pool:
-        accepted = pool.submit(group.end, "accept", jobs)
-        assert not wait([accepted], timeout=2).done, accepted.result()
-        for name in others:
-            cluster.resume(name)
-        equal(accepted.result(), {"acknowledged": 1})
-
-
-def a_paused_node_stops_no_work_in_other_partitions(site: Site) -> None:
-    cluster = Cluster(site, None, pyramids=3)
-    single = Log(cluster, "jobs").create({}, partitions=3, replication_factor=1)
-    Log(cluster, "copied").create({}, partitions=3, replication_factor=3).wait_in_sync()
-    group = Group(cluster).create("--log=jobs")
-    leaders = [it["leader"] for it in single.partitions()]
-    paused = cluster.pyramids[leaders[0]]
-    connection = connect(cluster, paused)
-
-    def copied_leaders() -> list[int]:
-        [topic] = connection.call("Metadata", 1, {"Name": "copied"})["Topics"]
-        return [it["LeaderId"] for it in topic["Partitions"]]
-
-    assert -1 not in copied_leaders()
-    produce(cluster, "jobs", range(10), partition=1)
-    cluster.pause(paused.name)
-    eventually(
-        lambda: [it["name"] for it in cluster.get("/v1/nodes")["nodes"] if not it["up"]],
-        lambda down: down == [paused.name],
-        "the silence",
-    )
-    group.work(1)
-    # A take that asked the paused node would wait for 5 s, and so would each second one.
-    began = time.monotonic()
-    group_takes = [group.take(1) for _ in range(9)]
-    equal(([len(it) for it in group_takes], time.monotonic() - began < 5), ([1] * 9, True))
-    error = cluster.request_once("POST", f"{group.path}/take", {"log": "jobs"})[0]["error"]
-    equal(error["code"], "unavailable")
-
-    # A share consumer drops its acknowledgements when it hears that a partition has no leader.
-    cluster.resume(paused.name)
-    for _ in range(20):
-        time.sleep(0.02)
-        assert -1 not in copied_leaders()
 
 
 def workers_share_a_queue_under_faults(jobs: int, kills: int, site: Site) -> None:

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from confluent_kafka import Producer
+
 from scenario.checks import equal, eventually
 from tiering.cluster import Cluster
 

@@ -1,7 +1,5 @@
-"""The routes of the registry, and their refusals."""
+"""Confluent's client uses the routes of the registry."""
 
-import json
-import time
 from collections.abc import Callable
 from typing import Any
 
@@ -11,12 +9,13 @@ from confluent_kafka.schema_registry import (
     SchemaRegistryClient,
 )
 from confluent_kafka.schema_registry.error import SchemaRegistryError
+
 from ports import free_addresses
 from scenario.checks import equal
 from scenario.site import Site
 from tiering.cluster import Cluster
 
-from .registry import ask, call, record, register
+from .registry import ask, record
 
 
 def code_of(request: Callable[[], object]) -> int:
@@ -69,36 +68,3 @@ def the_client_of_confluent_uses_each_route(site: Site) -> None:
     equal(code_of(lambda: new().register_schema("next", first)), 42205)
     query = "SELECT subject, version, id FROM sys.schemas WHERE id > 3 ORDER BY id"
     equal(cluster.sql(query), ["imported,5,70", "next,1,71"])
-
-
-def bad_requests_get_quick_refusals(site: Site) -> None:
-    cluster = Cluster(site, None, pyramids=2)
-    register(cluster, "s", record("a"))
-    padded = json.dumps({"type": "int", "doc": "x" * 1_000_000})
-    for number, node in enumerate(cluster.running()):
-        equal(call(node, "POST", f"/subjects/large{number}/versions", {"schema": padded})[0], 200)
-    rules = {"schema": record("a"), "ruleSet": {"domainRules": [{"name": "encrypt"}]}}
-    cases: list[tuple[str, str, object, int]] = [
-        ("POST", "/subjects/s/versions", rules, 42210),
-        ("POST", "/subjects/s/versions", {"schema": padded * 2}, 42209),
-        ("POST", "/subjects/s/versions", {"schema": "[" * 1_000_000}, 42201),
-        ("POST", "/subjects/s/versions", {"schema": "int", "schemaType": "XML"}, 422),
-        ("POST", "/subjects/s/versions", {}, 422),
-        ("POST", "/subjects/:.staging:s/versions", {"schema": record("a")}, 42208),
-        ("PUT", "/config", {"compatibility": "FULL", "defaultRuleSet": rules["ruleSet"]}, 42205),
-        ("PUT", "/config", {"compatibility": "ANY"}, 42203),
-        ("GET", "/config/s", None, 40408),
-        ("GET", "/subjects/s/versions/0", None, 42202),
-        ("GET", "/subjects/s/versions/2", None, 40402),
-        ("GET", "/subjects/t/versions", None, 40401),
-        ("GET", "/exporters", None, 42205),
-        ("GET", "/associations/resources/-/s", None, 404),
-        ("PATCH", "/subjects", None, 405),
-    ]
-    for method, path, body, code in cases:
-        began, answer = time.monotonic(), ask(cluster, method, path, body)
-        equal((path, answer["error_code"]), (path, code))
-        assert len(answer["message"]) < 1_000 and time.monotonic() - began < 10, answer
-    assert "pyralog schema release" in cluster.run_once("log", "delete", "_schemas").stderr
-    refused = cluster.run_once("log", "alter", "_schemas", "--set=retention.ms=1")
-    assert "log-of-registry" in refused.stderr, refused

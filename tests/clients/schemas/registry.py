@@ -6,8 +6,9 @@ from collections.abc import Iterable
 from typing import Any
 
 from confluent_kafka import KafkaError, Producer
+
 from nodes import TIMEOUT_S, Node
-from scenario.checks import equal, eventually
+from scenario.checks import equal
 from tiering.cluster import Cluster
 from tiering.servers.web import send
 
@@ -23,9 +24,7 @@ def call(node: Node, method: str, path: str, body: object = None) -> tuple[int, 
 
 
 def ask(cluster: Cluster, method: str, path: str, body: object = None) -> Any:
-    """Repeats a request while the registry is not available. Returns any other answer."""
-    node = cluster.running()[0]
-    return eventually(lambda: call(node, method, path, body), lambda it: it[0] != 503, path)[1]
+    return call(cluster.running()[0], method, path, body)[1]
 
 
 def record(field: str, kind: object = "int", default: object = 0) -> str:
