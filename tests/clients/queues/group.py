@@ -4,7 +4,6 @@ from collections.abc import Iterable
 from typing import Any
 
 from confluent_kafka import Producer
-
 from scenario.checks import equal, eventually
 from tiering.cluster import Cluster
 

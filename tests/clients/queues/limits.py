@@ -3,7 +3,6 @@
 from typing import Any
 
 from confluent_kafka import Producer, ShareConsumer
-
 from scenario.checks import equal, eventually
 from scenario.site import Site
 from tiering.cluster import Cluster

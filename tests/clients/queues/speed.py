@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 from confluent_kafka import Consumer, Producer, ShareConsumer
-
 from scenario.checks import equal
 from scenario.site import Site
 from tiering.cluster import Cluster

@@ -14,7 +14,6 @@ from http.client import HTTPException
 from typing import Any
 
 from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer
-
 from tiering.servers.web import send
 
 

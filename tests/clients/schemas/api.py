@@ -9,7 +9,6 @@ from confluent_kafka.schema_registry import (
     SchemaRegistryClient,
 )
 from confluent_kafka.schema_registry.error import SchemaRegistryError
-
 from ports import free_addresses
 from scenario.checks import equal
 from scenario.site import Site

@@ -11,7 +11,6 @@ import avro.schema
 from avro.compatibility import ReaderWriterCompatibilityChecker, SchemaCompatibilityType
 from confluent_kafka import Producer
 from google.protobuf.descriptor import FieldDescriptor
-
 from nodes import TIMEOUT_S
 from scenario.checks import equal, note
 from scenario.site import Site

@@ -6,7 +6,6 @@ from collections.abc import Iterable
 from typing import Any
 
 from confluent_kafka import KafkaError, Producer
-
 from nodes import TIMEOUT_S, Node
 from scenario.checks import equal
 from tiering.cluster import Cluster

@@ -19,7 +19,6 @@ from confluent_kafka.schema_registry.protobuf import (
     ProtobufSerializer,
 )
 from confluent_kafka.serialization import MessageField, SerializationContext
-
 from nodes import TIMEOUT_S
 from scenario.checks import equal, eventually
 from scenario.site import Site
