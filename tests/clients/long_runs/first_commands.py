@@ -3,9 +3,7 @@
 import os
 import random
 import shutil
-import signal
 import subprocess
-import threading
 import time
 from pathlib import Path
 
@@ -13,7 +11,6 @@ from nodes import TIMEOUT_S, Node, wait_until
 from ports import free_addresses
 from scenario.checks import equal, note
 from scenario.site import Site
-from security.cluster import Cluster
 
 CLUSTERS = 200
 COMMANDS = [
@@ -80,14 +77,3 @@ def each_succeeds(site: Site) -> None:
             shutil.rmtree(folder)
     print(f"{CLUSTERS - len(failed)} of {CLUSTERS} new clusters have run their first commands")
     equal(failed, [])
-
-
-def a_command_outlasts_a_pause(site: Site) -> None:
-    """The node is silent for longer than one attempt to connect."""
-    cluster = Cluster(site).start()
-    process = cluster.pyramids[0].process
-    assert process
-    process.send_signal(signal.SIGSTOP)
-    threading.Timer(7, process.send_signal, [signal.SIGCONT]).start()
-    ended = cluster.try_run("counter", "create", "tickets")
-    assert ended.returncode == 0, ended

@@ -30,7 +30,7 @@ LOGS = {
 }
 
 
-def open_shop(site: Site, retention_ms: int = -1, **settings: str) -> Cluster:
+def open_shop(site: Site, retention_ms: int, **settings: str) -> Cluster:
     """`settings` are keys of `[pyramid]`."""
     cluster = Cluster(site, 3, tier_url=str(site.folder / "bucket"), **(PATIENT | settings))
     for node in cluster.pyramids:
