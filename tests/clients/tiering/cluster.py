@@ -6,8 +6,6 @@ import shutil
 import signal
 import subprocess
 import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any
@@ -30,16 +28,6 @@ def error_of(documents: list[Any]) -> dict[str, str]:
     """The error that ends a response, or an empty dictionary."""
     last = documents[-1] if documents else None
     return dict(last.get("error") or {}) if isinstance(last, dict) else {}
-
-
-@contextmanager
-def restored(*nodes: Node) -> Iterator[None]:
-    """These nodes get `--restored` if they start within the block."""
-    for node in nodes:
-        node.command.append("--restored")
-    yield
-    for node in nodes:
-        node.command.remove("--restored")
 
 
 class Cluster:
@@ -86,12 +74,6 @@ class Cluster:
                 lambda up: up >= self.pyramids.keys() - self.away,
                 f"the links of {node.name}",
             )
-
-    def start_restored(self, *names: str) -> None:
-        """Starts all Pyramids by default."""
-        names = names or tuple(self.pyramids)
-        with restored(*(self.pyramids[name] for name in names)):
-            self.start(*names)
 
     def restart(self, **settings: str) -> None:
         """Also empties the caches."""
@@ -151,12 +133,12 @@ class Cluster:
             note(f"{' '.join(words)}: exit code {ended.returncode}: {ended.stderr.strip()}")
         return ended
 
-    def run(self, *words: str, exit_codes: tuple[int, ...] = (0,)) -> str:
+    def run(self, *words: str) -> str:
         """Repeats a command while its exit code asks for that. Returns its output."""
         ended = eventually(
             lambda: self.run_once(*words), lambda one: one.returncode != EXIT_RETRY, "a command"
         )
-        assert ended.returncode in exit_codes, ended
+        assert ended.returncode == 0, ended
         return ended.stdout
 
     def request_once(self, method: str, path: str, body: object = None) -> list[Any]:

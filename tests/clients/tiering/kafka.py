@@ -64,18 +64,6 @@ def delete_records(cluster: Cluster, log: str, before: int) -> None:
     eventually(attempt, lambda start: start == before, "DeleteRecords")
 
 
-def consume_in_group(cluster: Cluster, log: str, group: str, count: int) -> list[int | None]:
-    """Returns the offsets of the next records. The group must have a valid committed offset."""
-    settings = {"group.id": group, "auto.offset.reset": "error"}
-    offsets: list[int | None] = []
-    with closing(Consumer({**client_settings(cluster), **settings})) as consumer:
-        consumer.subscribe([log])
-        for message in consumer.consume(count, TIMEOUT_S):
-            assert not message.error(), message.error()
-            offsets.append(message.offset())
-    return offsets
-
-
 def commit(cluster: Cluster, log: str, group: str, offset: int) -> None:
     def attempt() -> object:
         with closing(Consumer({**client_settings(cluster), "group.id": group})) as consumer:

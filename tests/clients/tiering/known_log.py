@@ -13,9 +13,9 @@ VALUE_BYTES = 1000
 
 
 class KnownLog(Log):
-    def __init__(self, cluster: Cluster, name: str, age_ms: int = 0) -> None:
+    def __init__(self, cluster: Cluster, name: str) -> None:
         super().__init__(cluster, name)
-        self.start, self.age_ms = 0, age_ms
+        self.start = 0
         # The index is the offset.
         self.records: list[kafka.Record] = []
 
@@ -24,9 +24,9 @@ class KnownLog(Log):
         return len(self.records)
 
     def write(self, count: int) -> None:
-        """Timestamps rise by 1 ms for each record, and end about `age_ms` ago."""
+        """Timestamps rise by 1 ms for each record, and end about now."""
         after_ms = self.records[-1].timestamp_ms if self.records else 0
-        first_ms = max(after_ms + 1, int(time.time() * 1000) - self.age_ms - count)
+        first_ms = max(after_ms + 1, int(time.time() * 1000) - count)
         records = [
             kafka.Record(f"key-{self.end + at}", os.urandom(VALUE_BYTES // 2).hex(), first_ms + at)
             for at in range(count)
@@ -46,10 +46,6 @@ class KnownLog(Log):
         other = KnownLog(cluster or self.cluster, name)
         other.start, other.records = self.start, self.records[:]
         return other
-
-    def restore_as(self, name: str, *flags: str) -> "KnownLog":
-        self.cluster.run("log", "restore", self.name, "--as", name, *flags)
-        return self.expect_as(name)
 
     def lines(self, start: int) -> list[str]:
         records = enumerate(self.records[start:], start)

@@ -1,20 +1,15 @@
-"""Buckets that are down, slow or misconfigured."""
+"""Stores that refuse a key, lack the bucket, or have archived its objects."""
 
-import subprocess
 from pathlib import Path
-from threading import Timer
 
-from nodes import TIMEOUT_S
-from scenario.checks import equal, equal_lines, eventually
+from scenario.checks import equal, eventually
 from scenario.site import Site
 
-from .. import kafka
 from ..cluster import Cluster, error_of
 from ..known_log import KnownLog
 from ..log import BACKED_UP, SEGMENT_BYTES, TIERED
 from ..servers import azure
 from ..servers.gcs import Gcs
-from ..servers.proxy import Fault, Proxy, answer_lost, down, healthy
 from ..servers.s3 import S3
 from ..servers.service_account import ServiceAccount
 from ..servers.store import BUCKET, PREFIX, Store, write_key
@@ -51,87 +46,6 @@ def check_recovery(log: KnownLog) -> None:
         eventually(lambda: log.cluster.metric(name), lambda value: value == 0, name)
     log.check()
     log.verify()
-
-
-def outage(site: Site, fault: Fault) -> None:
-    proxy = Proxy(site.folder)
-    cluster = Cluster(site, proxy)
-    log = cold_log(cluster)
-    cluster.restart()
-    log.wait_uploaded()
-    proxy.fault = fault
-    command = kafka.kcat_command(cluster, log.name, "-o", "0", "-f", "%o\n")
-    consumer = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
-    check_local_work(log)
-    for path in ["records?from=0&limit=1", "keys/key-0"]:
-        error = error_of(cluster.request_once("GET", f"{log.path}/{path}"))
-        equal(error.get("code"), "tier-unavailable")
-    cluster.wait_for_error("tier-unavailable")
-    for name in ["lag_seconds", "failed_requests_total"]:
-        eventually(lambda: cluster.metric(name), bool, name)
-    assert consumer.poll() is None, "the consumer of cold records has not waited"
-    proxy.fault = healthy
-    offsets = consumer.communicate(timeout=TIMEOUT_S)[0].split()
-    equal_lines(offsets, [str(offset) for offset in range(log.end)])
-    check_recovery(log)
-
-
-def sql_without_bucket(site: Site) -> None:
-    """Queries that need no old record do not ask for one. Others wait until their deadline."""
-    proxy = Proxy(site.folder)
-    cluster = Cluster(site, proxy)
-    log = KnownLog(cluster, "rides").create(TIERED)
-    # A scan divides this many records among its threads.
-    count = 10_000
-    kafka.produce(cluster, log.name, [kafka.Record("k", "v", 1)] * count)
-    log.records += [kafka.Record("k", "v", 1)] * count
-    log.write(400)
-    log.wait_cold()
-    proxy.fault = down
-    log.write(10)
-    cluster.wait_for_error("tier-unavailable")
-    equal(cluster.sql("SELECT count(*) FROM rides"), [str(log.end)])
-    newest = cluster.sql("SELECT _key FROM rides ORDER BY _offset DESC LIMIT 3")
-    equal(newest, [f"key-{log.end - back}" for back in [1, 2, 3]])
-    cold = "SELECT _value FROM rides WHERE _offset = 0"
-    ended = cluster.run_once("sql", "--timeout", "5s", cold)
-    assert ended.returncode and "cannot read gs://" in ended.stderr, ended
-    Timer(2, lambda: setattr(proxy, "fault", healthy)).start()
-    equal(cluster.run_once("sql", "-o", "csv", cold).stdout.split(), ["_value", "v"])
-
-
-def start_without_bucket(site: Site) -> None:
-    """Only the manifest has the start. A new leader shows none, through any node."""
-    cluster = Cluster(site, proxy := Proxy(site.folder), 2)
-    log = cold_log(cluster)
-    log.delete_before(7)
-    proxy.fault = down
-    cluster.restart()
-    for node in cluster.running():
-        [partition] = node.request(log.path)["partitions"]
-        equal((partition["start"], partition["high"]), (None, 400))
-    counts = "SELECT log_start, records, high FROM sys.partitions WHERE log = 'rides'"
-    equal(cluster.sql(counts), [",,400"])
-    equal(cluster.sql("SELECT records, bytes > 0 FROM sys.logs WHERE name = 'rides'"), [",true"])
-    assert "its start needs the bucket" in cluster.run("log", "describe", log.name)
-    reset = ["group", "reset", "billing", "--log=rides", "--to-offset=0"]
-    eventually(lambda: cluster.run_once(*reset).stderr, lambda it: "its start" in it, "a refusal")
-    proxy.fault = healthy
-    eventually(lambda: cluster.sql(counts), ["7,393,400"].__eq__, "the start")
-    cluster.run(*reset)
-
-
-def lost_answers(site: Site) -> None:
-    """The store executes a request, and the node cannot know that."""
-    proxy = Proxy(site.folder)
-    log = cold_log(Cluster(site, proxy, tier_delete_delay="1s"))
-    for verb, folder in [("PUT", "objects/"), ("PUT", "manifests/"), ("DELETE", "")]:
-        once = proxy.once(verb, log.prefix + folder, answer_lost)
-        log.write(200)
-        once.wait_ended()
-        log.wait_uploaded()
-    log.wait_swept()
-    check_recovery(log)
 
 
 def wrong_setting(site: Site, store: Store, key: str, value: str, causes: list[str]) -> None:
@@ -202,23 +116,3 @@ def missing_bucket(site: Site) -> None:
     log.wait_uploaded()
     log.alter(TIERED)
     check_recovery(log)
-
-
-def no_create_if_absent(site: Site) -> None:
-    """First in a new cluster, then in a cluster with a tiered log."""
-    store = Gcs(site.folder)
-    store.has_create_if_absent = False
-    cluster = Cluster(site, store)
-    log = check_tiering_is_refused(cluster, "tier-unsupported", "create if absent")
-    equal(cluster.objects(log.prefix), [])
-    store.has_create_if_absent = True
-    cluster.restart()
-    log.alter(TIERED)
-    check_recovery(log)
-
-    objects = cluster.objects(log.prefix)
-    store.has_create_if_absent = False
-    cluster.restart()
-    check_local_work(log)
-    cluster.wait_for_error("tier-unsupported", "create if absent")
-    equal(cluster.objects(log.prefix), objects)

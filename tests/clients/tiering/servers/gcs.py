@@ -1,7 +1,6 @@
 """The requests of Google Cloud Storage's XML API that Pyralog uses, on objects in memory."""
 
 import threading
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from email.utils import format_datetime
@@ -40,11 +39,8 @@ def error(status: int, code: str) -> Response:
 class Gcs:
     def __init__(self, folder: Path) -> None:
         self.blobs: dict[str, Blob] = {}
-        self.has_create_if_absent = True
         # Small pages make clients follow continuation tokens.
         self.page_size = 10
-        # Runs before each request, and may delay it.
-        self.on_request: Callable[[Request], None] = lambda _request: None
         self.account = ServiceAccount()
         self.key_file = write_key(folder / "gcs.key", self.account.key_text())
         self.lock = threading.Lock()
@@ -64,13 +60,7 @@ class Gcs:
         with self.lock:
             return {name: blob for name, blob in self.blobs.items() if name.startswith(prefix)}
 
-    def remove(self, prefix: str) -> None:
-        with self.lock:
-            for name in [name for name in self.blobs if name.startswith(prefix)]:
-                del self.blobs[name]
-
     def respond(self, request: Request) -> Response:
-        self.on_request(request)
         bucket, _, name = request.path[1:].partition("/")
         token = request.headers.get("authorization", "").removeprefix("Bearer ")
         if not self.account.has_signed(token):
@@ -91,7 +81,7 @@ class Gcs:
 
     def _put(self, name: str, request: Request) -> Response:
         if_absent = request.headers.get("x-goog-if-generation-match") == "0"
-        if if_absent and self.has_create_if_absent and name in self.blobs:
+        if if_absent and name in self.blobs:
             return error(412, "PreconditionFailed")
         content = request.body
         if source := unquote(request.headers.get("x-goog-copy-source", "")).partition("/")[2]:

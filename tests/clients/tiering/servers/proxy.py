@@ -3,14 +3,11 @@
 Each node gets a port of its own, so the proxy knows who has sent a request.
 """
 
-import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-
-from nodes import wait_until
 
 from .gcs import Gcs, error
 from .store import BUCKET
@@ -46,38 +43,6 @@ def throttled(call: Call, forward: Forward) -> Response:
     return error(503, "SlowDown")
 
 
-def hanging(call: Call, forward: Forward) -> None:
-    threading.Event().wait()
-
-
-def answer_lost(call: Call, forward: Forward) -> None:
-    forward()
-
-
-class Once:
-    """Applies a fault to the first request that `is_chosen` accepts."""
-
-    def __init__(self, is_chosen: Callable[[Call], bool], fault: Fault) -> None:
-        self.is_chosen, self.fault = is_chosen, fault
-        self.claim = threading.Lock()
-        self.begun: Call | None = None
-        self.ended: Call | None = None
-
-    def __call__(self, call: Call, forward: Forward) -> Response | None:
-        if not (self.is_chosen(call) and self.claim.acquire(blocking=False)):
-            return forward()
-        self.begun = call
-        response = self.fault(call, forward)
-        self.ended = call
-        return response
-
-    def wait_begun(self) -> Call:
-        return wait_until(lambda: self.begun, "the chosen request")
-
-    def wait_ended(self) -> Call:
-        return wait_until(lambda: self.ended, "the fault at the chosen request")
-
-
 class Proxy:
     def __init__(self, folder: Path) -> None:
         self.store = Gcs(folder)
@@ -91,10 +56,6 @@ class Proxy:
 
     def names(self) -> list[str]:
         return self.store.names()
-
-    def once(self, verb: str, prefix: str, fault: Fault) -> Once:
-        self.fault = once = Once(lambda call: call.matches(verb, prefix), fault)
-        return once
 
     def count(self, verb: str, prefix: str) -> int:
         return sum(call.matches(verb, prefix) for call in self.calls)
