@@ -460,7 +460,7 @@ pub(crate) fn unexpected_response() -> ApiError {
 mod tests {
     use super::*;
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn a_pause_that_outlasts_the_deadline_allows_no_retry() {
         let (pause, time) = (Duration::from_millis(5), Duration::from_millis(50));
         assert!(pause_before_retry(pause, deadline_after(Duration::from_secs(60))).await);

@@ -34,7 +34,7 @@ pub(super) fn assert_error<T: std::fmt::Debug>(
     assert!(error.code == code && error.message.contains(part), "{error:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_node_without_kinds_has_no_log_and_says_so() {
     let node = Machine::new(1).start().await;
     let call = node.actors.durable::<Account>("ada");
@@ -47,7 +47,7 @@ async fn a_node_without_kinds_has_no_log_and_says_so() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_actor_is_not_reported_missing_while_its_node_loads_its_kinds() {
     let node = Machine::new(1).start().await;
     let call = node.actors.durable::<Account>("ada");
@@ -63,7 +63,7 @@ async fn an_actor_is_not_reported_missing_while_its_node_loads_its_kinds() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_log_is_not_created_while_a_pyramid_runs_an_earlier_release() {
     let machine = Machine::new(1);
     machine.start().await.kill().await;
@@ -75,7 +75,7 @@ async fn the_log_is_not_created_while_a_pyramid_runs_an_earlier_release() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_shards_follow_a_log_that_is_created_again() {
     let machine = Machine::new(1);
     let node = machine.start_bank().await;
@@ -89,7 +89,7 @@ async fn the_shards_follow_a_log_that_is_created_again() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn concurrent_commands_run_one_after_the_other_and_one_lookup_activates() {
     let machine = Machine::new(1);
     let node = machine.start_bank().await;
@@ -109,7 +109,7 @@ async fn concurrent_commands_run_one_after_the_other_and_one_lookup_activates() 
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_panic_or_a_wrong_message_fails_only_its_command() {
     let node = Machine::new(1).start_bank().await;
     let ada = node.actors.durable::<Account>("ada");
@@ -126,7 +126,7 @@ async fn a_panic_or_a_wrong_message_fails_only_its_command() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_idempotency_key_belongs_to_one_command() {
     let node = Machine::new(1).start_bank().await;
     let ada = node.actors.durable::<Account>("ada");
@@ -157,7 +157,7 @@ impl DurableActor for ChangedAccount {
     fn apply(_: &mut u64, _: &i64) {}
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_state_that_no_longer_decodes_is_an_error_and_stays() {
     let node = Machine::new(1).start_bank().await;
     let ada = node.actors.durable::<Account>("ada");
@@ -171,7 +171,7 @@ async fn a_state_that_no_longer_decodes_is_an_error_and_stays() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn idle_actors_leave_the_memory_and_come_back() {
     let mut machine = Machine::new(1);
     machine.settings.idle_actors_max = 2;
@@ -189,7 +189,7 @@ async fn idle_actors_leave_the_memory_and_come_back() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_full_disk_refuses_commands_and_changes_nothing() {
     let machine = Machine::new(1);
     let node = machine.start_bank().await;
@@ -233,7 +233,7 @@ impl DurableKind for Sizes {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_untyped_kind_has_limits_and_can_be_removed() {
     let (node, commits) = (Machine::new(1).start().await, Arc::new(AtomicUsize::new(0)));
     node.actors.host_kind("sizes", Arc::new(Sizes(Arc::clone(&commits)))).await.unwrap();

@@ -66,7 +66,7 @@ async fn start(machine: &Machine) -> (TestNode, Arc<AtomicUsize>) {
     (node, stops)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn each_key_has_its_own_actor_which_starts_again_after_a_failure() {
     let (node, _) = start(&Machine::new(1)).await;
     let room = |key| node.actors.keyed_actor::<String, String>("room", key);
@@ -85,7 +85,7 @@ async fn each_key_has_its_own_actor_which_starts_again_after_a_failure() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn other_types_are_converted_or_refused() {
     let (node, _) = start(&Machine::new(1)).await;
     let by_character = node.actors.keyed_actor::<char, Box<str>>("room", "a");
@@ -101,7 +101,7 @@ async fn other_types_are_converted_or_refused() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_full_actor_blocks_no_other_and_no_message_is_delivered_twice() {
     let (node, _) = start(&Machine::new(1)).await;
     let room = |key: &str| node.actors.keyed_actor::<String, String>("room", key);
@@ -124,7 +124,7 @@ async fn a_full_actor_blocks_no_other_and_no_message_is_delivered_twice() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_idle_actor_stops_in_order_unless_it_owes_a_reply() {
     let mut machine = Machine::new(1);
     machine.settings.idle_timeout = Duration::from_millis(20);

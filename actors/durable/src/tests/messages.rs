@@ -145,7 +145,7 @@ fn a_unit_test_sees_the_effects() {
     assert_eq!((effects.now(), effects.requests().len(), effects.is_deleted()), (7, 1, false));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_faulty_message_becomes_a_dead_letter_and_a_failed_command_sends_nothing() {
     let node = start(&Machine::new(1)).await;
     let ada = node.actors.durable::<Clerk>("ada");
@@ -177,7 +177,7 @@ async fn a_faulty_message_becomes_a_dead_letter_and_a_failed_command_sends_nothi
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn messages_for_a_kind_that_is_not_hosted_wait_on_the_disk_and_delay_no_others() {
     let machine = Machine::new(2);
     let node = start(&machine).await;
@@ -205,7 +205,7 @@ async fn messages_for_a_kind_that_is_not_hosted_wait_on_the_disk_and_delay_no_ot
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn timers_survive_a_power_cut_and_fire_in_order_unless_replaced_or_cancelled() {
     let machine = Machine::new(3);
     let node = start(&machine).await;
@@ -227,7 +227,7 @@ async fn timers_survive_a_power_cut_and_fire_in_order_unless_replaced_or_cancell
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_deleted_actor_loses_its_timers_and_then_its_records() {
     let mut machine = Machine::new(4);
     machine.settings.reply_retention = Duration::from_secs(2);
@@ -250,7 +250,7 @@ async fn a_deleted_actor_loses_its_timers_and_then_its_records() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_subscription_keeps_its_position_and_follows_orders() {
     let machine = Machine::new(5);
     let subscribe = async |node: &TestNode, name: &'static str, start| {
@@ -289,7 +289,7 @@ async fn a_subscription_keeps_its_position_and_follows_orders() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_actor_ref_reaches_a_durable_actor() {
     let node = start(&Machine::new(6)).await;
     let clerk = node.actors.durable::<Clerk>("ada").actor_ref().await;
@@ -308,6 +308,8 @@ async fn notes_after_sweeps(mutation: Option<DurableMutation>) -> Vec<u32> {
     let (mut machine, clock) =
         (Machine::new(7), Arc::new(SimClock::new(RealClock::default().wall())));
     machine.settings.timer_sweep_interval = Duration::from_millis(1);
+    // Commits must take time, so that sweeps begin between them.
+    machine.base.disk.set_sync_time(Duration::from_millis(2));
     (machine.actor_clock, machine.mutation) = (Some(Arc::clone(&clock)), mutation);
     let node = start(&machine).await;
     for note in KEPT_NOTES {
@@ -331,12 +333,12 @@ async fn notes_after_sweeps(mutation: Option<DurableMutation>) -> Vec<u32> {
     notes
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn cancelled_timers_are_removed_before_they_are_due() {
     assert_eq!(notes_after_sweeps(None).await, Vec::from_iter(KEPT_NOTES));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_sweeps_find_their_planted_bug() {
     // A timer must arrive between the read of a bucket and its commit.
     for _ in 0..10 {
@@ -348,7 +350,7 @@ async fn the_sweeps_find_their_planted_bug() {
     panic!("no timer was lost");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_restart_fires_only_the_rest_of_a_bucket() {
     let mut machine = Machine::new(8);
     // A bucket begins at each multiple of 1,024 ms.
@@ -368,7 +370,7 @@ async fn a_restart_fires_only_the_rest_of_a_bucket() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_message_is_handled_once_wherever_the_power_is_cut() {
     let machine = Machine::new(9);
     let mut node = start(&machine).await;
@@ -392,7 +394,7 @@ async fn a_message_is_handled_once_wherever_the_power_is_cut() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_large_dead_letter_is_stored_once_for_each_skip() {
     let node = start(&Machine::new(10)).await;
     node.create_log("in.dead", 8, &[]).await;

@@ -52,7 +52,7 @@ fn write(log: &str, key: Option<&str>, bytes: usize) -> Write {
     (log.to_owned(), None, key.map(str::to_owned), bytes)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_impossible_output_fails_its_command_before_the_commit() {
     let node = Machine::new(1).start().await;
     node.create_log("plain", 4, &[]).await;
@@ -83,7 +83,7 @@ async fn an_impossible_output_fails_its_command_before_the_commit() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_blocked_log_refuses_commands_with_the_cause_until_it_is_repaired_or_deleted() {
     let machine = Machine::new(1);
     let node = machine.start().await;
@@ -124,7 +124,7 @@ async fn a_blocked_log_refuses_commands_with_the_cause_until_it_is_repaired_or_d
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn outputs_are_not_appended_again_to_a_log_that_forgot_their_session() {
     let mut machine = Machine::new(1);
     machine.settings.producer_id_expiration = Duration::from_millis(10);
@@ -142,7 +142,7 @@ async fn outputs_are_not_appended_again_to_a_log_that_forgot_their_session() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn outputs_behind_an_open_transaction_are_not_appended_again() {
     let mut machine = Machine::new(1);
     machine.settings.producer_id_expiration = Duration::from_millis(10);
@@ -189,7 +189,7 @@ impl DurableKind for Copier {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn outputs_with_old_timestamps_keep_them_and_are_not_repeated_after_a_restart() {
     let mut machine = Machine::new(1);
     machine.settings.producer_id_expiration = Duration::from_millis(10);

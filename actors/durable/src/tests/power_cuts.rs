@@ -1,8 +1,8 @@
 //! The invariants FOLD and OUTBOX, and commands exactly once, under faults from a seed: the power
 //! fails during a disk operation, shards are killed during a slow sync, and compaction runs.
 //!
-//! The seed chooses the faults and what survives them. The threads of the node are real, so a seed
-//! does not repeat their order.
+//! The seed chooses the faults and what survives them. The scheduler's seed chooses the order of
+//! the threads.
 
 use super::node::{Machine, TestNode};
 use super::{Account, Balance, TIMEOUT, Transfer, eventually};
@@ -155,7 +155,7 @@ async fn check(node: &TestNode, clients: &mut [Client]) -> Result<bool, String> 
     Ok(partitions.any(|id| node.shen.records().partition(id).unwrap().has_gaps))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn commands_and_outputs_take_effect_once() {
     let mut is_compacted = false;
     for seed in pyralog_effort::seeds(4, 20, 100) {
@@ -174,28 +174,28 @@ async fn assert_caught(mutation: DurableMutation, symptoms: &[&str]) {
     panic!("{mutation:?} was not caught");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn deltas_that_supersede_earlier_records_are_caught() {
     assert_caught(DurableMutation::DeltasSupersede, &["snapshot of the actor", "revision"]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn outputs_before_their_commit_are_caught() {
     assert_caught(DurableMutation::OutputsBeforeCommit, &["OUTBOX", "the ledger lacks"]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_read_before_the_barrier_is_caught() {
     let symptoms = ["revision", "OUTBOX", "the ledger lacks"];
     assert_caught(DurableMutation::ReadBeforeBarrier, &symptoms).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_snapshot_without_the_reply_cache_is_caught() {
     assert_caught(DurableMutation::SnapshotLosesReplies, &["and then", "OUTBOX"]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_forgotten_producer_session_is_caught() {
     assert_caught(DurableMutation::SessionForgotten, &["OUTBOX"]).await;
 }

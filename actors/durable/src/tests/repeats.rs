@@ -50,7 +50,7 @@ fn once(key: &str) -> CommandOptions {
     CommandOptions { idempotency_key: Some(key.to_owned()), ..CommandOptions::within(TIMEOUT) }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_repeat_that_waits_in_the_shard_does_not_become_a_new_command() {
     let (mut machine, kind) = (Machine::new(1), Arc::new(SlowToLoad::default()));
     machine.actor_clock = Some(Arc::clone(&kind.clock));
@@ -92,7 +92,7 @@ impl DurableKind for Blocked {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_call_that_has_timed_out_does_not_begin_later_but_a_sent_message_does() {
     let (node, kind) = (Machine::new(1).start().await, Arc::new(Blocked::default()));
     node.actors.host_kind("blocked", Arc::<Blocked>::clone(&kind)).await.unwrap();
@@ -160,7 +160,7 @@ impl<T: Serialize + for<'a> Deserialize<'a> + Send + 'static> DurableActor for E
     fn apply((): &mut (), (): &()) {}
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_reply_is_only_committed_in_a_format_that_reads_it() {
     let node = Machine::new(1).start().await;
     node.actors.host::<Parser>().await.unwrap();
@@ -175,7 +175,7 @@ async fn a_reply_is_only_committed_in_a_format_that_reads_it() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_reply_of_another_type_does_not_claim_that_nothing_was_committed() {
     let node = Machine::new(1).start().await;
     node.actors.host::<Parser>().await.unwrap();
@@ -185,7 +185,7 @@ async fn a_reply_of_another_type_does_not_claim_that_nothing_was_committed() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn handles_send_json_on_request() {
     let node = Machine::new(1).start().await;
     node.actors.host::<Echo<Untagged>>().await.unwrap();
@@ -199,7 +199,7 @@ async fn handles_send_json_on_request() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_repeat_may_have_its_keys_in_another_order() {
     let node = Machine::new(1).start().await;
     node.actors.host::<Echo<Vec<BTreeMap<String, BTreeMap<String, u64>>>>>().await.unwrap();
@@ -213,7 +213,7 @@ async fn a_repeat_may_have_its_keys_in_another_order() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_repeat_must_have_all_digits_of_long_numbers() {
     let node = Machine::new(1).start().await;
     node.actors.host::<Echo<BTreeMap<String, Vec<f64>>>>().await.unwrap();
@@ -247,7 +247,7 @@ async fn send_numbers(node: &TestNode) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_idempotency_key_outlasts_other_callers_a_power_cut_and_midnight() {
     let (mut machine, clock) = (Machine::new(1), Arc::new(SimClock::default()));
     machine.actor_clock = Some(Arc::clone(&clock));
@@ -273,7 +273,7 @@ async fn an_idempotency_key_outlasts_other_callers_a_power_cut_and_midnight() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn stored_replies_are_removed_after_their_time() {
     let mut machine = Machine::new(1);
     machine.settings.reply_retention = Duration::from_secs(3);

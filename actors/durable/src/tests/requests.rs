@@ -113,7 +113,7 @@ async fn start(actors: usize) -> (TestNode, Arc<ScriptedService>, Vec<String>) {
     (node, service, keys)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_conflict_is_repeated_only_if_an_earlier_run_may_have_sent_the_request() {
     let (node, service, keys) = start(2).await;
     node.fetch(&keys[0], "0 409 409 201", 1).await;
@@ -125,7 +125,7 @@ async fn a_conflict_is_repeated_only_if_an_earlier_run_may_have_sent_the_request
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn actors_with_many_failing_or_hanging_requests_delay_no_other_actor() {
     let (node, service, keys) = start(5).await;
     node.fetch(&keys[0], "500", MANY).await;
@@ -144,7 +144,7 @@ async fn actors_with_many_failing_or_hanging_requests_delay_no_other_actor() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn many_actors_with_a_failing_request_delay_no_other_actor() {
     let (node, service, keys) = start(MANY + 1).await;
     let failing = || stream::iter(&keys[1..]);
@@ -156,7 +156,7 @@ async fn many_actors_with_a_failing_request_delay_no_other_actor() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_operator_repeats_and_drops_requests() {
     let (node, service, keys) = start(2).await;
     let [paused, hanging] = [0, 1].map(|at| ActorIdentity::new("fetcher", &keys[at]).unwrap());

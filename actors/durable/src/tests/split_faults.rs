@@ -176,7 +176,7 @@ async fn check(node: &TestNode, paid: &mut [u64], seed: u64) {
     eventually("the gauges", is_empty).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_bank_stays_exact_while_its_shards_double() {
     let mut cuts = 0;
     for seed in pyralog_effort::seeds(2, 15, 100) {

@@ -167,7 +167,7 @@ impl TestNode {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn states_replies_and_timers_move_with_their_actors() {
     let machine = machine(None);
     let (mut node, keys) = (start(&machine).await, family("a"));
@@ -205,7 +205,7 @@ async fn states_replies_and_timers_move_with_their_actors() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn waiting_and_parked_messages_move_in_their_order() {
     let node = start(&machine(None)).await;
     let keys = family("blocked");
@@ -223,7 +223,7 @@ async fn waiting_and_parked_messages_move_in_their_order() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_subscription_goes_on_in_its_new_shard() {
     let node = start(&machine(None)).await;
     node.create_log("out", 1, &[]).await;
@@ -274,7 +274,7 @@ async fn receive_from_unsplit_sender(mutation: Option<DurableMutation>) -> Vec<(
     states
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn messages_of_a_sender_that_is_not_split_arrive_once() {
     assert_eq!(receive_from_unsplit_sender(None).await, [(5, 5); 4]);
     let with_bug = receive_from_unsplit_sender(Some(DurableMutation::SourcesAreNotInherited)).await;
@@ -340,7 +340,7 @@ async fn write_behind_blocked_output(mutation: Option<DurableMutation>) -> Vec<S
     outputs
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn outputs_keep_their_order_and_a_blocked_one_delays_only_its_shard() {
     assert_eq!(write_behind_blocked_output(None).await, ["first", "second"]);
     for bug in [DurableMutation::SealedBeforeDelivery, DurableMutation::CopiedBeforeSeal] {
@@ -374,14 +374,14 @@ async fn epochs_of_moving_actor(mutation: Option<DurableMutation>) -> Vec<u32> {
 }
 
 /// Receivers would refuse all calls of a trigger whose epoch has fallen.
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_epoch_of_an_actor_grows_with_each_move() {
     assert!(epochs_of_moving_actor(None).await.is_sorted_by(|one, next| one < next));
     let with_bug = epochs_of_moving_actor(Some(DurableMutation::EpochIsNotInherited)).await;
     assert!(!with_bug.is_sorted_by(|one, next| one < next), "{with_bug:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn only_doubling_is_accepted() {
     let machine = machine(None);
     let node = machine.start().await;
@@ -408,7 +408,7 @@ async fn only_doubling_is_accepted() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_parent_removes_the_moved_actors_later() {
     let mut machine = machine(None);
     machine.settings.reply_retention = Duration::from_millis(100);
@@ -451,7 +451,7 @@ async fn a_parent_removes_the_moved_actors_later() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_split_does_not_begin_without_room() {
     let machine = machine(None);
     let (node, key) = (start(&machine).await, key_in("counter", "a", 16));
@@ -466,7 +466,7 @@ async fn a_split_does_not_begin_without_room() {
 }
 
 /// Timers take the most room, because the parent writes them twice.
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_split_of_timers_fits_into_the_room_that_it_asks_for() {
     let node = start(&machine(None)).await;
     let keys = family("a");

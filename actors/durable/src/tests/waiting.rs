@@ -117,7 +117,7 @@ impl TestNode {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_blocked_actor_with_many_messages_delays_no_other_and_keeps_its_order() {
     let machine = machine(1);
     let mut node = start(&machine).await;
@@ -146,7 +146,7 @@ async fn a_blocked_actor_with_many_messages_delays_no_other_and_keeps_its_order(
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn fired_timers_hide_no_parked_message() {
     let node = start(&machine(3)).await;
     let (keys, free) = (node.workers("blocked", 1), node.workers("free", 1));
@@ -162,7 +162,7 @@ async fn fired_timers_hide_no_parked_message() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn many_blocked_actors_delay_no_other() {
     let node = start(&machine(2)).await;
     let (blocked, free) = (node.workers("blocked", 700), node.workers("free", 1));
@@ -176,7 +176,7 @@ async fn many_blocked_actors_delay_no_other() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn parked_messages_are_handled_once_and_in_order_under_kills_and_power_cuts() {
     let (machine, mut random) = (machine(3), SeededRandom::new(3));
     let mut node = start(&machine).await;
@@ -203,7 +203,7 @@ async fn parked_messages_are_handled_once_and_in_order_under_kills_and_power_cut
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_operator_drops_blocking_messages_whether_they_are_parked_or_not() {
     let node = start(&machine(4)).await;
     let (keys, free) = (node.workers("blocked", 2), node.workers("free", 1));
@@ -226,7 +226,7 @@ async fn an_operator_drops_blocking_messages_whether_they_are_parked_or_not() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_operator_drops_a_timer() {
     let node = start(&machine(5)).await;
     for name in ["first", "second"] {

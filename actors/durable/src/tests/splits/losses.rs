@@ -44,7 +44,7 @@ fn finished(removal_due_ms: i64) -> Option<ShardLayout> {
     Some(ShardLayout::first(16).sealed(LeaderEpoch(1)).doubled(removal_due_ms))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_child_that_has_lost_its_split_copies_again_and_reports_the_loss() {
     let (node, key) = (start(&machine(None)).await, key_in("counter", "a", 16));
     node.step(&key_in("counter", "a", 0), Step::Count(0)).await;
@@ -83,7 +83,7 @@ async fn lose_counter(
     (node, key)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_lost_child_serves_nobody_before_the_consent() {
     const REMEDY: &str = "shard 16 of durable actors has lost all its commits";
     let (node, key) = lose_counter(None, i64::MAX).await;
@@ -110,7 +110,7 @@ async fn a_lost_child_serves_nobody_before_the_consent() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_lost_child_needs_no_consent_once_its_parent_has_gone_back_too() {
     let (node, key) = lose_counter(None, i64::MAX).await;
     eventually("the wait", async || node.actors.warnings().await.concat().contains("has lost"))
@@ -137,7 +137,7 @@ async fn recover_late(mutation: Option<DurableMutation>) -> (u32, u32) {
     state
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_parent_keeps_its_copy_while_the_child_is_lost() {
     assert_eq!(recover_late(None).await, (1, 1));
     assert_eq!(recover_late(Some(DurableMutation::CopyOfLostChildIsRemoved)).await, (0, 0));
@@ -170,7 +170,7 @@ async fn lose_waiting_children(mutation: Option<DurableMutation>) -> (TestNode, 
     (node, timers)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_child_that_has_lost_its_split_gets_its_messages_and_timers_again() {
     let (node, timers) = lose_waiting_children(None).await;
     assert_eq!(timers, 8);
