@@ -1,6 +1,6 @@
 //! What Kafka's admin tools ask.
 
-use super::{exchange, move_to, text};
+use super::{add_linked_pyramid, exchange, move_to, text};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
@@ -157,7 +157,7 @@ fn newer_and_older_requests_are_answered() {
             assert_eq!(offsets, expected, "{log}");
         }
 
-        move_to(&plain, &cluster.add_pyramid());
+        move_to(&plain, &add_linked_pyramid(&cluster));
         move_to(&plain, NODE);
     });
 }

@@ -22,7 +22,11 @@ fn logs_on_two_nodes(cluster: &Cluster) -> (Log, Log) {
     let home = cluster.log("home").create(&[]);
     commit(&home, 1);
     let second = cluster.add_pyramid();
-    let mut logs = (0..6).map(|number| unreplicated_log(cluster, &format!("log{number}")));
+    let mut logs = (0..6).map(|number| {
+        // Just after its start, the new node may count as down.
+        advance(500 * MILLISECOND);
+        unreplicated_log(cluster, &format!("log{number}"))
+    });
     (home, logs.find(|log| log.leader() == second).expect("the new node gets a log"))
 }
 

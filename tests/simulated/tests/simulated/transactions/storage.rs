@@ -110,7 +110,12 @@ fn cold_records_keep_their_outcomes() {
         wait_served(&cluster);
         log.check();
         cluster.start(&leader);
-        eventually("the return of the leader", || log.leader(), |current| *current == leader);
+        let preferred = log.partitions()[0]["replicas"][0]["node"].clone();
+        eventually(
+            "the return of the first leader",
+            || log.leader(),
+            |current| preferred == *current,
+        );
         log.verify();
         log.restore_as("restored").check();
     });
