@@ -101,12 +101,18 @@ fn a_cut_removes_rows_from_files() {
         log.wait_cold();
         let table = Table::of(&log);
         table.wait_for(0..800);
-        bucket.remove(&bucket.names(&format!("{}objects/", log.prefix()))[1]);
+        // The name of an object has its first offset, before the last hyphen.
+        let objects = bucket.names(&format!("{}objects/", log.prefix()));
+        let base = |at: usize| objects[at].rsplit('-').nth(1).unwrap().parse::<i64>().unwrap();
+        let kept = Vec::from_iter((0..base(1)).chain(base(2)..800));
+        assert!(kept.len() < 800, "{objects:?}");
+        bucket.remove(&objects[1]);
         cluster.run(&["log", "cut-backup", "events", "--accept-data-loss"]);
         for _ in 0..2 {
-            table.wait_for((0..200).chain(400..800));
+            table.wait_for(kept.clone());
             for column in ["_timestamp", "_value"] {
-                assert_eq!(cluster.sql(&format!("SELECT count({column}) FROM events")), ["600"]);
+                let count = cluster.sql(&format!("SELECT count({column}) FROM events"));
+                assert_eq!(count, [kept.len().to_string()]);
             }
             cluster.restart();
         }
