@@ -129,8 +129,11 @@ impl TestServer {
 async fn publish_directory(obelisk: SimObelisk, hub: DirectoryHub) {
     loop {
         let after = hub.directory().last_index();
-        let _ = obelisk.call(ObeliskRequest::FetchChanges { after, wait_ms: 1_000 }).await;
+        let fetched = obelisk.call(ObeliskRequest::FetchChanges { after, wait_ms: 1_000 }).await;
         hub.publish(Arc::new(obelisk.directory()));
+        if fetched.is_err() {
+            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+        }
         // The call may return at once, and the test runs on the same thread.
         tokio::task::yield_now().await;
     }
@@ -153,7 +156,7 @@ fn node_info(clock: &dyn Clock) -> NodeInfo {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn ids_are_ascending_strings() {
     let server = TestServer::new();
     let (status, reply) = server.json("POST", "/v1/ids", json!({ "count": 3 })).await;
@@ -181,7 +184,7 @@ async fn ids_are_ascending_strings() {
     assert_eq!(error, (400, "request-invalid".into()));
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn counters_are_created_incremented_and_listed() {
     let server = TestServer::new();
     let create = json!({ "name": "tickets" });
@@ -206,7 +209,7 @@ async fn counters_are_created_incremented_and_listed() {
     assert_eq!(list["counters"].as_array().unwrap().len(), 1, "{list}");
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn invalid_requests_have_status_and_code() {
     let server = TestServer::new();
     server.json("POST", "/v1/counters", json!({ "name": "tickets" })).await;
@@ -230,7 +233,7 @@ async fn invalid_requests_have_status_and_code() {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_node_is_not_ready_while_its_obelisk_has_failed() {
     let server = TestServer::new();
     server.obelisk_failure.send_replace(Some("it panicked".to_owned()));
@@ -244,7 +247,7 @@ async fn a_node_is_not_ready_while_its_obelisk_has_failed() {
     assert_eq!(server.text("GET", "/readyz", "").await, (200, "ready\n".into()));
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn unreachable_obelisk_is_reported() {
     let server = TestServer::new();
     server.obelisk.set_behaviour(SimBehaviour::Unavailable);
@@ -285,7 +288,7 @@ fn the_status_does_not_deadlock_with_a_change_of_the_readiness() {
     outcome.unwrap();
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn strict_timestamps_and_transaction_ids_increase() {
     let server = TestServer::new();
     let number = |value: &Value| value.as_str().unwrap().parse::<u64>().unwrap();
@@ -303,7 +306,7 @@ async fn strict_timestamps_and_transaction_ids_increase() {
     assert!(number(&second["id"]) > number(&first["id"]), "{first} {second}");
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn leases_are_listed_in_pages() {
     let server = TestServer::new();
     let names: Vec<_> = (0..1_002).map(|number| format!("job-{number:04}")).collect();
@@ -321,7 +324,7 @@ async fn leases_are_listed_in_pages() {
     assert_eq!(listed, names[..1_001]);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn lease_has_one_holder_and_an_increasing_fencing_token() {
     let server = TestServer::new();
     let lease = "/v1/leases/report";
@@ -360,7 +363,7 @@ async fn lease_has_one_holder_and_an_increasing_fencing_token() {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn joined_obelisks_are_added_and_removed() {
     let server = TestServer::new();
     for (number, name) in [(1, "a"), (2, "b")] {

@@ -193,7 +193,7 @@ mod tests {
     use pyralog_shen::{InternalLog, SHARDS_DEFAULT};
     use std::sync::Arc;
 
-    #[tokio::test(flavor = "multi_thread")]
+    #[pyralog_scheduler::test(flavor = "multi_thread")]
     async fn the_number_of_shards_is_named_when_there_are_more_pyramids() {
         let mut machine = TestMachine::new(1);
         let node = machine.start().await;

@@ -37,7 +37,7 @@ fn half_sent() -> Body {
     Body::from_stream(futures::StreamExt::chain(start, stream::pending()))
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn page_of_another_site_cannot_change_anything() {
     let server = TestServer::new();
     let local = ("host", "127.0.0.1:7071");
@@ -56,7 +56,7 @@ async fn page_of_another_site_cannot_change_anything() {
     assert_eq!(send(&server, request("/v1/counters", &own, create)).await.status(), 201);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn probes_can_use_any_host_name() {
     let server = TestServer::new();
     for path in ["/livez", "/readyz", "/startupz", "/metrics"] {
@@ -66,7 +66,7 @@ async fn probes_can_use_any_host_name() {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn stalled_requests_time_out_and_do_not_block_probes() {
     let limits = HttpLimits {
         requests_max: 2,
@@ -96,7 +96,7 @@ async fn stalled_requests_time_out_and_do_not_block_probes() {
     assert_eq!(server.text("POST", "/v1/ids", "").await.0, 200);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_handler_cannot_forget_the_check_of_its_route() {
     let with = |handler: MethodRouter<HttpContext>, permission: Permission| {
         handler.route_layer(from_fn_with_state(permission, check_permission))

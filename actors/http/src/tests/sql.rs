@@ -74,7 +74,7 @@ impl TestServer {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn request_body_is_json_or_sql() {
     let server = server().await;
     let csv = "x,y\n1,\n";
@@ -90,7 +90,7 @@ async fn request_body_is_json_or_sql() {
     assert!(server.run("text/csv", json).await.starts_with("{\"columns\":"));
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn response_consists_of_sql_lines() {
     let server = server().await;
     let text = server.run("", "SELECT value AS n FROM generate_series(1, 2500)").await;
@@ -107,7 +107,7 @@ async fn response_consists_of_sql_lines() {
     assert_eq!((rows.len(), rows[2_499][0].get(), done.rows), (2_500, "2500", 2_500));
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn error_before_the_first_row_has_an_http_status() {
     let server = server().await;
     for (body, status, code) in [
@@ -132,7 +132,7 @@ async fn error_before_the_first_row_has_an_http_status() {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn warnings_are_counted_in_a_header_and_fail_a_strict_query() {
     let server = server().await;
     let sql = |last| {
@@ -149,7 +149,7 @@ async fn warnings_are_counted_in_a_header_and_fail_a_strict_query() {
 /// A query that fails at its last row.
 const FAILS_LATE: &str = "SELECT 1 / (value - 300000) FROM generate_series(1, 300000)";
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn error_after_rows_is_the_last_line_of_json_and_breaks_off_csv() {
     let server = server().await;
     let text = server.run("", FAILS_LATE).await;
@@ -165,7 +165,7 @@ async fn error_after_rows_is_the_last_line_of_json_and_breaks_off_csv() {
     );
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn stopping_the_server_ends_responses_with_an_error() {
     let server = server().await;
     let endless = "SELECT * FROM generate_series(1, 1000000000000)";

@@ -81,7 +81,7 @@ fn invalid_lengths_and_short_streams_are_errors() {
     assert!(matches!(block_on(read_all(&[0, 0], 2)).1, Some(FrameError::Io(_))));
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn a_request_that_does_not_arrive_in_time_is_an_error() {
     block_on(async {
         let (mut client, server) = tokio::io::duplex(64);

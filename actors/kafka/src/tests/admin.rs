@@ -24,7 +24,7 @@ fn grow_all(topics: Vec<CreatePartitionsTopic>) -> CreatePartitionsRequest {
     CreatePartitionsRequest::default().with_topics(topics).with_timeout_ms(10_000)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_of_create_partitions_adds_partitions() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -48,7 +48,7 @@ async fn every_version_of_create_partitions_adds_partitions() {
     assert!(!client.read("flights", 0).await.records.unwrap().is_empty());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_error_of_create_partitions_has_its_code() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 3).await;
@@ -81,7 +81,7 @@ async fn each_error_of_create_partitions_has_its_code() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn describe_cluster_agrees_with_metadata() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -110,7 +110,7 @@ async fn describe_cluster_agrees_with_metadata() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn describe_log_dirs_returns_the_sizes_of_partitions() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 2).await;
@@ -164,7 +164,7 @@ async fn delete(
     response.topics.iter().map(result).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_of_delete_records_moves_the_first_offset() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -191,7 +191,7 @@ async fn every_version_of_delete_records_moves_the_first_offset() {
     assert_eq!(client.append("flights", records).await.base_offset, 10);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_error_of_delete_records_has_its_code() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -230,7 +230,7 @@ async fn epoch_end(
     (partition.error_code, partition.leader_epoch, partition.end_offset)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_of_offset_for_leader_epoch_returns_the_end_offset() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;

@@ -11,7 +11,7 @@ use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::*;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn settings_of_common_tools_are_stored_and_returned() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -62,7 +62,7 @@ async fn settings_of_common_tools_are_stored_and_returned() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn topic_already_exists_has_precedence_over_other_errors() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 3).await;
@@ -79,7 +79,7 @@ async fn topic_already_exists_has_precedence_over_other_errors() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_names_of_internal_logs_are_reserved() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -107,7 +107,7 @@ fn assignment(partition: i32, node: i32) -> CreatableReplicaAssignment {
         .with_broker_ids(vec![BrokerId(node)])
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replicas_may_be_placed_on_the_only_node() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -145,7 +145,7 @@ async fn replicas_may_be_placed_on_the_only_node() {
     assert_eq!(harness.shen.view().log("flights").unwrap().partitions, 4);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_timeout_of_0_means_no_limit() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -157,7 +157,7 @@ async fn a_timeout_of_0_means_no_limit() {
     assert_eq!((deleted.error_code, deleted.low_watermark), (0, 1));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn authorized_operations_are_returned_on_request() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -192,7 +192,7 @@ async fn authorized_operations_are_returned_on_request() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_about_acls_quotas_and_reassignments_get_empty_lists() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;

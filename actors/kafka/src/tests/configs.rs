@@ -45,7 +45,7 @@ fn row<'a>(result: &'a DescribeConfigsResult, key: &str) -> &'a DescribeConfigsR
     result.configs.iter().find(|row| &*row.name == key).expect(key)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_of_describe_configs_describes_logs_and_this_node() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -77,7 +77,7 @@ async fn every_version_of_describe_configs_describes_logs_and_this_node() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn describe_configs_filters_keys_and_reports_missing_resources() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -140,7 +140,7 @@ async fn alter_in(
     result.error_code
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn incremental_alter_configs_changes_single_settings() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -163,7 +163,7 @@ async fn incremental_alter_configs_changes_single_settings() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_error_has_its_code_and_changes_nothing() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -199,7 +199,7 @@ async fn each_error_has_its_code_and_changes_nothing() {
     assert_eq!(alter_in(&mut client, 1, (8, "1"), &[good], false).await, 42);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_list_can_be_appended_to_and_subtracted_from() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -220,7 +220,7 @@ async fn a_list_can_be_appended_to_and_subtracted_from() {
     assert_eq!(setting(&mut client, "min.cleanable.dirty.ratio").await, ("0.1".to_owned(), 1));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn alter_configs_replaces_all_settings() {
     use alter_configs_request::{AlterConfigsResource, AlterableConfig};
     let harness = Harness::start().await;
@@ -245,7 +245,7 @@ async fn alter_configs_replaces_all_settings() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_changed_max_message_bytes_is_effective_at_once() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -256,7 +256,7 @@ async fn a_changed_max_message_bytes_is_effective_at_once() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unsupported_values_are_refused() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -314,7 +314,7 @@ const KAFKA_SETTINGS: [(&str, &str); 33] = [
     ("unclean.leader.election.enable", "false"),
 ];
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_setting_of_kafka_is_accepted_and_reported_as_it_was_given() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -339,7 +339,7 @@ async fn every_setting_of_kafka_is_accepted_and_reported_as_it_was_given() {
     assert!(described.configs.iter().all(|row| row.config_source == 5), "{described:?}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_throttles_of_a_reassignment_can_be_set_and_removed() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;

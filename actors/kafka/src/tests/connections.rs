@@ -1,5 +1,6 @@
 //! Connections that are killed, refused, idle or slow, and a restart of the listener.
 
+use super::client::frame;
 use super::harness::{Harness, eventually};
 use super::requests::{batch, fetch};
 use crate::KafkaSettings;
@@ -8,7 +9,7 @@ use pyralog_behaviour::TreeNode;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_connection_closes_only_its_own_socket() {
     let harness = Harness::start().await;
     let mut other = harness.with_log("flights", 1).await;
@@ -36,7 +37,7 @@ async fn a_killed_connection_closes_only_its_own_socket() {
     assert_eq!(other.call(0, &ApiVersionsRequest::default()).await.error_code, 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_listener_refuses_no_client_and_keeps_its_connections() {
     let harness = Harness::start().await;
     let mut old = harness.connect().await;
@@ -56,7 +57,7 @@ async fn a_killed_listener_refuses_no_client_and_keeps_its_connections() {
     assert_eq!(old.call(0, &ApiVersionsRequest::default()).await.error_code, 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_connection_above_the_limit_is_closed() {
     let settings = KafkaSettings { connections_per_address_max: 2, ..KafkaSettings::default() };
     let harness = Harness::with(settings).await;
@@ -69,14 +70,15 @@ async fn a_connection_above_the_limit_is_closed() {
     drop(first);
     eventually("the limit allows another connection", async || {
         let mut third = harness.connect().await;
-        let _ = third.send(0, &ApiVersionsRequest::default()).await;
+        // The write fails if the server has already closed the connection.
+        let _ = third.stream.write_all(&frame(1, 0, &ApiVersionsRequest::default())).await;
         third.receive_frame().await.is_some()
     })
     .await;
     assert_eq!(second.call(0, &ApiVersionsRequest::default()).await.error_code, 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_and_slow_connections_are_closed_but_not_waiting_ones() {
     let settings = KafkaSettings {
         idle_timeout: Duration::from_millis(50),
@@ -93,7 +95,7 @@ async fn idle_and_slow_connections_are_closed_but_not_waiting_ones() {
     assert_eq!(waiting.receive::<FetchRequest>(11).await.error_code, 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_never_reads_is_closed_and_its_memory_released() {
     let settings = KafkaSettings {
         transfer_timeout: Duration::from_millis(200),
@@ -118,7 +120,7 @@ async fn a_client_that_never_reads_is_closed_and_its_memory_released() {
         .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn small_budgets_slow_clients_down_but_refuse_none() {
     let settings = KafkaSettings {
         connection_bytes_max: 200_000,
@@ -144,7 +146,7 @@ async fn small_budgets_slow_clients_down_but_refuse_none() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn accepted_requests_are_answered_during_a_shutdown() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;

@@ -48,7 +48,7 @@ impl Consumer {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_response_has_only_the_partitions_with_news() {
     let harness = Harness::start().await;
     let mut consumer = Consumer::start(&harness).await;
@@ -75,7 +75,7 @@ async fn a_response_has_only_the_partitions_with_news() {
     assert_eq!(consumer.fetch(request(&[(0, 0)])).await, [(0, true)]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partitions_take_turns_in_full_responses() {
     let harness = Harness::start().await;
     let mut consumer = Consumer::start(&harness).await;
@@ -89,7 +89,7 @@ async fn partitions_take_turns_in_full_responses() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_needs_its_connection_and_its_next_epoch() {
     let harness = Harness::start().await;
     let mut consumer = Consumer::start(&harness).await;
@@ -104,7 +104,7 @@ async fn a_session_needs_its_connection_and_its_next_epoch() {
     assert_eq!(consumer.client.call(7, &next.with_session_id(id)).await.error_code, 70);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_consumer_goes_on_without_a_session_while_others_have_the_memory() {
     let harness =
         Harness::with(KafkaSettings { global_bytes_max: 1 << 20, ..KafkaSettings::default() })
@@ -121,7 +121,7 @@ async fn a_consumer_goes_on_without_a_session_while_others_have_the_memory() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_consumer_of_many_partitions_misses_no_record() {
     let harness = Harness::start().await;
     let mut producer = harness.with_log("flights", 70).await;

@@ -22,7 +22,7 @@ async fn fetch_one(client: &mut Client, version: i16, request: &FetchRequest) ->
     response.responses.remove(0).partitions.remove(0)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_returns_the_bytes_that_were_sent() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -48,7 +48,7 @@ async fn every_version_returns_the_bytes_that_were_sent() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_error_has_its_code() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -73,7 +73,7 @@ async fn each_error_has_its_code() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn later_versions_name_a_log_by_its_id() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -99,7 +99,7 @@ async fn later_versions_name_a_log_by_its_id() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_first_batch_may_exceed_the_limits() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 3).await;
@@ -128,7 +128,7 @@ async fn only_the_first_batch_may_exceed_the_limits() {
     assert_eq!(sizes(&response), [large.len(), 0, 0]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fetch_at_the_high_watermark_waits_for_a_record() {
     let harness = Harness::start().await;
     let mut reader = harness.with_log("flights", 2).await;
@@ -144,7 +144,7 @@ async fn a_fetch_at_the_high_watermark_waits_for_a_record() {
     assert!(!parts[1].records.as_ref().unwrap().is_empty());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_wait_ends_with_no_or_too_few_records() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -158,7 +158,7 @@ async fn the_wait_ends_with_no_or_too_few_records() {
     assert!(started.elapsed() >= Duration::from_millis(240), "both waited");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fetch_waits_for_min_bytes() {
     let harness = Harness::start().await;
     let mut reader = harness.with_log("flights", 1).await;
@@ -175,7 +175,7 @@ async fn a_fetch_waits_for_min_bytes() {
     assert!(response.responses[0].partitions[0].records.as_ref().unwrap().len() >= 5_000);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fetch_without_partitions_waits() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -185,7 +185,7 @@ async fn a_fetch_without_partitions_waits() {
     assert!(response.responses[0].partitions.is_empty());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_wait_ends_when_the_partition_stops() {
     let harness = Harness::start().await;
     let mut reader = harness.with_log("flights", 1).await;
@@ -198,7 +198,7 @@ async fn the_wait_ends_when_the_partition_stops() {
     assert!([3, 6].contains(&error), "{error}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_ahead_follows_seeks_limits_and_deletions() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;

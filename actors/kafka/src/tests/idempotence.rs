@@ -25,7 +25,7 @@ fn init_producer_id(version: i16) -> InitProducerIdRequest {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_returns_a_new_producer_id() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -52,7 +52,7 @@ impl ProducerIdSource for SilentSource {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_an_obelisk_init_producer_id_is_retriable() {
     for producer_ids in
         [Arc::new(UnavailableSource) as Arc<dyn ProducerIdSource>, Arc::new(SilentSource)]
@@ -72,7 +72,7 @@ async fn send(client: &mut Client, producer_id: i64, epoch: i16, sequence: i32) 
     (appended.error_code, appended.base_offset, appended.log_start_offset)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_retry_gets_the_same_offset_and_a_gap_is_refused() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -93,7 +93,7 @@ async fn a_retry_gets_the_same_offset_and_a_gap_is_refused() {
     assert_eq!(send(&mut other, 5, 1, 1).await, (0, 9, 0));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_records_with_known_sequence_numbers_are_not_acknowledged() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -111,7 +111,7 @@ async fn other_records_with_known_sequence_numbers_are_not_acknowledged() {
     assert_eq!(send(3, "a").await, (0, 0));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_batch_does_not_overtake_one_that_came_before_its_partition_served() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -134,7 +134,7 @@ async fn a_batch_does_not_overtake_one_that_came_before_its_partition_served() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pipelined_batches_and_their_retries_are_stored_once() {
     let harness = Harness::start().await;
     let mut one = harness.with_log("flights", 1).await;

@@ -28,7 +28,7 @@ fn numbers() -> Vec<i32> {
     (0..MANY as i32).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn describe_configs_of_thousands_of_topics() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("orders-7", 1).await;
@@ -48,7 +48,7 @@ async fn describe_configs_of_thousands_of_topics() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn create_hundreds_of_topics_in_one_request() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -73,7 +73,7 @@ async fn create_hundreds_of_topics_in_one_request() {
     assert_eq!(harness.shen.view().logs().len(), 40);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fetch_offsets_of_thousands_of_partitions() {
     let harness = super::groups::start().await;
     let mut client = harness.with_log("orders", 1).await;
@@ -100,7 +100,7 @@ async fn fetch_offsets_of_thousands_of_partitions() {
     assert_eq!((response.groups[0].error_code, response.groups[0].topics.len()), (0, MANY / 8));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_requests_for_thousands_of_topics() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("orders", 1).await;
@@ -136,7 +136,7 @@ async fn other_requests_for_thousands_of_topics() {
     assert_eq!(client.call(5, &delete).await.responses.len(), MANY);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_request_size_limit_is_configurable() {
     let frame_bytes = 20 << 20;
     let send_large = async |client: &mut Client| {

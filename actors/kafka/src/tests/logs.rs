@@ -22,7 +22,7 @@ fn names(response: &MetadataResponse) -> Vec<String> {
     response.topics.iter().map(|topic| topic.name.as_ref().unwrap().to_string()).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_of_metadata_returns_brokers_and_partitions() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 3).await;
@@ -58,7 +58,7 @@ async fn by_id(client: &mut Client, version: i16, ids: &[Uuid]) -> Vec<(i16, Str
     topics.into_iter().map(|topic| (topic.error_code, name(topic.name), topic.topic_id)).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_topic_id_with_an_empty_name_finds_its_log() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -69,7 +69,7 @@ async fn a_topic_id_with_an_empty_name_finds_its_log() {
     assert_eq!((found.error_code, found.topic_id, found.partitions.len()), (0, id, 1));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recreated_log_has_another_topic_id() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -96,7 +96,7 @@ async fn a_recreated_log_has_another_topic_id() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn null_requests_all_topics_and_an_empty_array_none_except_in_version_0() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -108,7 +108,7 @@ async fn null_requests_all_topics_and_an_empty_array_none_except_in_version_0() 
     assert_eq!(names(&client.call(0, &metadata(&[])).await), ["flights"]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metadata_creates_a_log_if_node_and_client_allow_it() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -126,7 +126,7 @@ async fn metadata_creates_a_log_if_node_and_client_allow_it() {
     assert_eq!(client.call(4, &metadata(&["x"])).await.topics[0].error_code, 3);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_duplicate_name_is_described_once() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -134,7 +134,7 @@ async fn a_duplicate_name_is_described_once() {
     assert_eq!(response.topics.len(), 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metadata_returns_the_advertised_address() {
     let advertised = Some(("kafka.example".to_owned(), 9));
     let harness = Harness::with(KafkaSettings { advertised, ..KafkaSettings::default() }).await;
@@ -142,7 +142,7 @@ async fn metadata_returns_the_advertised_address() {
     assert_eq!((&*response.brokers[0].host, response.brokers[0].port), ("kafka.example", 9));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn logs_are_created_and_deleted_in_every_version() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -183,7 +183,7 @@ async fn logs_are_created_and_deleted_in_every_version() {
     assert!(harness.shen.view().logs().is_empty());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_error_of_create_topics_has_its_code() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -233,7 +233,7 @@ async fn each_error_of_create_topics_has_its_code() {
     assert_eq!(left, ["good"]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn internal_logs_are_read_only() {
     let harness = Harness::start().await;
     let name = internal_log(&harness).await;
@@ -244,7 +244,7 @@ async fn internal_logs_are_read_only() {
 }
 
 /// KafkaJS drops a whole response that has an error.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_list_of_all_topics_has_no_error_while_logs_are_deleted() {
     let harness = Harness::start().await;
     // The response has this log first, which leaves time for a deletion.

@@ -12,7 +12,7 @@ async fn list(client: &mut Client, version: i16, partition: i32, time: i64) -> (
     (found.error_code, found.offset, found.timestamp)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_finds_offsets_by_position_and_time() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 2).await;
@@ -54,7 +54,7 @@ async fn every_version_finds_offsets_by_position_and_time() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_duplicate_partition_is_refused() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -66,7 +66,7 @@ async fn a_duplicate_partition_is_refused() {
     assert_eq!(errors, [0, 42]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn max_timestamp_finds_the_record_with_the_latest_time() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -82,7 +82,7 @@ async fn max_timestamp_finds_the_record_with_the_latest_time() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deleted_records_are_not_found() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;

@@ -19,7 +19,7 @@ fn with_byte(batch: &Bytes, at: usize, byte: u8) -> Bytes {
     Bytes::from(bytes)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_of_produce_appends() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 2).await;
@@ -39,7 +39,7 @@ async fn every_version_of_produce_appends() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_error_has_its_code() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -81,7 +81,7 @@ async fn each_error_has_its_code() {
     assert_eq!(refused.responses[0].partition_responses[0].error_code, 87);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_in_flight_keep_their_order() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -99,7 +99,7 @@ async fn requests_in_flight_keep_their_order() {
     assert_eq!(fetched.responses[0].partitions[0].high_watermark, 200);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_acks_there_is_no_response_and_an_error_closes_the_connection() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -111,7 +111,7 @@ async fn without_acks_there_is_no_response_and_an_error_closes_the_connection() 
     assert!(client.is_closed().await);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_are_stored_if_the_client_disconnects_after_sending() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -124,7 +124,7 @@ async fn records_are_stored_if_the_client_disconnects_after_sending() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_that_consumers_could_not_read_are_refused() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -152,7 +152,7 @@ async fn records_that_consumers_could_not_read_are_refused() {
     assert_eq!(client.append("flights", good).await.base_offset, 0, "nothing was stored");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decompression_is_limited() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -169,7 +169,7 @@ async fn decompression_is_limited() {
     assert_eq!(packed(65 << 20, Compression::Zstd).await, 10);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_compacted_log_refuses_records_without_a_key() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -189,7 +189,7 @@ async fn a_compacted_log_refuses_records_without_a_key() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_max_timestamp_is_corrected() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -218,7 +218,7 @@ async fn timestamps(client: &mut Client, offset: i64) -> Vec<i64> {
     records.map(|record| record.unwrap().timestamp).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_append_time_replaces_the_timestamps_of_producers() {
     /// The start of 2025: earlier than any run of this test.
     const PAST_MS: i64 = 1_735_689_600_000;

@@ -60,7 +60,7 @@ async fn consume_all(client: &mut Client) -> (BTreeMap<i64, String>, i64) {
     (seen, next)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_records_are_deleted_and_readers_get_an_error() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -80,7 +80,7 @@ async fn old_records_are_deleted_and_readers_get_an_error() {
     assert_eq!(append(&mut client, keyed("k", Some("new"), i64::MAX / 2)).await, 10);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retention_bytes_limits_the_size_of_a_partition() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -98,7 +98,7 @@ async fn retention_bytes_limits_the_size_of_a_partition() {
     assert!(end == 60 && (6..20).contains(&seen.len()), "{} up to {end}", seen.len());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compaction_keeps_the_last_record_of_each_key() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -128,7 +128,7 @@ async fn compaction_keeps_the_last_record_of_each_key() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fetch_skips_segments_without_records() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -158,7 +158,7 @@ async fn a_fetch_skips_segments_without_records() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_timestamp_in_the_future_does_not_stop_retention() {
     for durability in ["fsync", "memory"] {
         let harness = Harness::start().await;
@@ -175,7 +175,7 @@ async fn a_timestamp_in_the_future_does_not_stop_retention() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn timestamps_outside_the_limits_of_a_log_are_refused() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("flights", 1).await;

@@ -75,7 +75,7 @@ async fn wait_for_values(harness: &Harness, expected: &str) {
         .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_of_the_old_protocol_commits_and_aborts() {
     let (_harness, mut reader, mut producer) = start().await;
     for version in 0..=4 {
@@ -114,7 +114,7 @@ async fn every_version_of_the_old_protocol_commits_and_aborts() {
     assert_eq!(reader.committed_values().await, "0 1 2 3 4");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_new_protocol_adds_participants_and_fences_each_transaction() {
     let (harness, mut reader, mut producer) = start().await;
     let features = reader.call(3, &ApiVersionsRequest::default()).await.finalized_features;
@@ -134,7 +134,7 @@ async fn the_new_protocol_adds_participants_and_fences_each_transaction() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_commit_from_an_abandoned_connection_does_not_end_the_next_transaction() {
     let (harness, mut reader, mut abandoned) = start().await;
     assert_eq!(
@@ -150,7 +150,7 @@ async fn a_commit_from_an_abandoned_connection_does_not_end_the_next_transaction
 }
 
 /// Flink stores the id and the epoch, and commits with them after each restart.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stored_epoch_commits_again_in_every_version() {
     let (harness, mut reader, mut stored) = start().await;
     assert_eq!((stored.epoch, stored.produce(12, "a").await), (0, 0));
@@ -162,7 +162,7 @@ async fn a_stored_epoch_commits_again_in_every_version() {
     assert_eq!((stored.abort(4).await, reader.committed_values().await), (48, "a".into()));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_instance_fences_the_old_one_also_with_producer_id_zero() {
     let (harness, mut reader, mut old) = start().await;
     assert_eq!(old.produce(12, "old").await, 0);
@@ -178,7 +178,7 @@ async fn a_new_instance_fences_the_old_one_also_with_producer_id_zero() {
     assert_eq!(reader.committed_values().await, "new");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_timeout_aborts_and_the_producer_can_recover() {
     let (harness, mut reader, mut producer) = start().await;
     for (timeout_ms, error) in [(0, 50), (-1, 50), (3_600_001, 50), (3_600_000, 0), (1_000, 0)] {
@@ -192,7 +192,7 @@ async fn a_timeout_aborts_and_the_producer_can_recover() {
     assert_eq!(reader.committed_values().await, "plain again");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn readers_wait_at_an_open_transaction_and_its_commit_wakes_them() {
     let (_harness, mut reader, mut producer) = start().await;
     assert_eq!(producer.produce(12, "open").await, 0);
@@ -212,7 +212,7 @@ async fn readers_wait_at_an_open_transaction_and_its_commit_wakes_them() {
     assert_eq!(contents(&reader.receive::<FetchRequest>(11).await).0, ["open", "plain"]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fetch_passes_a_huge_aborted_transaction_in_steps() {
     let (harness, mut reader, mut producer) = start().await;
     for _ in 0..80 {
@@ -226,7 +226,7 @@ async fn a_fetch_passes_a_huge_aborted_transaction_in_steps() {
     assert!(values.is_empty() && matches!(end, Some(1..80)), "{end:?}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_batch_does_not_overtake_one_that_got_no_consent() {
     let (harness, mut reader, mut producer) = start().await;
     // The nodes have no link, so markers are missing until their log is deleted.
@@ -245,7 +245,7 @@ async fn a_batch_does_not_overtake_one_that_got_no_consent() {
     assert_eq!((producer.commit(5).await, reader.committed_values().await), (0, "0 1".into()));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn five_batches_in_flight_keep_their_order_while_the_coordinator_fails() {
     let (harness, _, mut producer) = start().await;
     let coordinator = format!(
@@ -278,7 +278,7 @@ async fn five_batches_in_flight_keep_their_order_while_the_coordinator_fails() {
     wait_for_values(&harness, "0 1 2 3 4").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_log_and_one_without_fsync_do_not_hold_a_transaction() {
     let (harness, mut reader, mut producer) = start().await;
     harness.with_log("deleted", 1).await;
@@ -308,7 +308,7 @@ async fn a_deleted_log_and_one_without_fsync_do_not_hold_a_transaction() {
     assert_eq!(reader.committed_values().await, "a b");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tools_see_an_open_transaction() {
     let (_harness, mut tool, mut producer) = start().await;
     assert_eq!(producer.produce(12, "a").await, 0);
@@ -337,7 +337,7 @@ async fn tools_see_an_open_transaction() {
     assert_eq!((active.producer_id, active.current_txn_start_offset), (producer.id, 0));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_batch_after_an_expired_consent_waits_for_a_restarting_coordinator() {
     let (harness, _, mut producer) = start().await;
     let number = pyralog_groups::coordinator_of("t", pyralog_shen::SHARDS_DEFAULT);
@@ -351,7 +351,7 @@ async fn a_batch_after_an_expired_consent_waits_for_a_restarting_coordinator() {
     wait_for_values(&harness, "first later later").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_batch_of_kafkajs_is_no_repeat_of_an_aborted_one() {
     let (_harness, _, mut producer) = start().await;
     assert_eq!(producer.add(1, "flights", &[0]).await, [0]);
@@ -375,7 +375,7 @@ async fn open_transaction(harness: &Harness, batch: bytes::Bytes, id: Transactio
     appended.await.unwrap().await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_batch_after_a_commit_is_refused_although_the_partition_lacks_the_marker() {
     let (harness, _, mut producer) = start().await;
     // The nodes have no link, so the commit is answered without all markers.
@@ -397,7 +397,7 @@ async fn a_batch_after_a_commit_is_refused_although_the_partition_lacks_the_mark
 }
 
 /// An operator who recovers `__groups` from an old replica leaves such a transaction behind.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_transaction_that_no_coordinator_knows_is_aborted() {
     let (harness, mut reader, mut producer) = start().await;
     let orphan =

@@ -7,7 +7,7 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Decodable;
 use tokio::io::AsyncWriteExt;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_of_api_versions_returns_the_supported_apis() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -31,7 +31,7 @@ async fn every_version_of_api_versions_returns_the_supported_apis() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unknown_version_of_api_versions_gets_a_response_of_version_0() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -55,7 +55,7 @@ async fn an_unknown_version_of_api_versions_gets_a_response_of_version_0() {
     assert_eq!(client.call(0, &ApiVersionsRequest::default()).await.error_code, 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unsupported_request_closes_the_connection_after_earlier_responses() {
     let harness = Harness::start().await;
     let mut unknown_key = harness.connect().await;
@@ -74,7 +74,7 @@ fn fetch_by_id() -> FetchRequest {
     fetch
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_frames_close_the_connection() {
     let harness = Harness::start().await;
     for frame in

@@ -47,7 +47,7 @@ async fn connect(address: SocketAddr) -> TcpStream {
     socket
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_session_fails_alone_and_outlives_its_listener() {
     let (tree, address) = start().await;
     let (mut first, mut second) = (connect(address).await, connect(address).await);

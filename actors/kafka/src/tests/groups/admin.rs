@@ -15,7 +15,7 @@ async fn with_groups() -> (Harness, Client, JoinGroupResponse) {
     (harness, client, joined)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_lists_groups_and_newer_ones_filter_them() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -56,7 +56,7 @@ async fn every_version_lists_groups_and_newer_ones_filter_them() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_describes_groups_also_missing_ones() {
     let (_harness, mut client, joined) = with_groups().await;
     let names = ["readers", "nobody", "offsets", "", "readers"].map(group_id).to_vec();
@@ -88,7 +88,7 @@ async fn every_version_describes_groups_also_missing_ones() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_deletes_groups_without_members() {
     let (_harness, mut client, joined) = with_groups().await;
     let names = ["readers", "nobody", "", "offsets"].map(group_id).to_vec();

@@ -18,7 +18,7 @@ fn join(member: &str) -> ConsumerGroupHeartbeatRequest {
         .with_topic_partitions(Some(Vec::new()))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_joins_is_described_and_leaves_in_every_version() {
     let harness = start().await;
     let mut client = harness.with_log("flights", 2).await;
@@ -55,7 +55,7 @@ async fn a_member_joins_is_described_and_leaves_in_every_version() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commits_and_fetches_check_the_member_epoch() {
     let harness = start().await;
     let mut client = harness.with_log("flights", 2).await;
@@ -73,7 +73,7 @@ async fn commits_and_fetches_check_the_member_epoch() {
     assert_eq!(by_tool.groups[0].topics[0].partitions[0].committed_offset, 5);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_error_of_a_heartbeat_has_its_code_and_a_message() {
     let harness = start().await;
     let mut client = harness.connect().await;

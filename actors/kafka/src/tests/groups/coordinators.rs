@@ -4,7 +4,7 @@ use super::super::harness::Harness;
 use super::group_requests::text;
 use kafka_protocol::messages::*;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_finds_the_coordinator_of_a_group() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;
@@ -31,7 +31,7 @@ async fn every_version_finds_the_coordinator_of_a_group() {
     assert_eq!(found, expected);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transactional_ids_have_coordinators_too() {
     let harness = Harness::start().await;
     let mut client = harness.connect().await;

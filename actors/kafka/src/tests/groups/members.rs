@@ -5,7 +5,7 @@ use super::group_requests::{
 };
 use kafka_protocol::messages::*;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_of_the_member_requests() {
     let harness = start().await;
     let mut client = harness.connect().await;
@@ -43,7 +43,7 @@ async fn every_version_of_the_member_requests() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_error_of_join_group_has_its_code() {
     let harness = start().await;
     let mut client = harness.connect().await;

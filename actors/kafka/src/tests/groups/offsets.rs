@@ -60,7 +60,7 @@ async fn errors(client: &mut Client, version: i16, request: &OffsetCommitRequest
     partitions.map(|partition| partition.error_code).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_version_commits_and_fetches_offsets_with_metadata() {
     let harness = start().await;
     let mut client = harness.with_log("flights", 2).await;
@@ -87,7 +87,7 @@ async fn every_version_commits_and_fetches_offsets_with_metadata() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_partition_does_not_affect_others() {
     let harness = start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -112,7 +112,7 @@ async fn a_missing_partition_does_not_affect_others() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn several_groups_can_be_fetched_in_one_request() {
     let harness = start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -136,7 +136,7 @@ async fn several_groups_can_be_fetched_in_one_request() {
     assert_eq!(found, [("a", 0, vec![1]), ("", 24, vec![]), ("b", 0, vec![2]), ("a", 42, vec![])]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_version_returns_a_group_error_in_its_own_field() {
     let harness = start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -155,7 +155,7 @@ async fn each_version_returns_a_group_error_in_its_own_field() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_members_of_the_present_generation_can_commit() {
     let harness = start().await;
     let mut client = harness.with_log("flights", 1).await;
@@ -178,7 +178,7 @@ async fn only_members_of_the_present_generation_can_commit() {
     assert_eq!(errors(&mut client, 8, &commit("", "flights", 0, 5)).await, [24]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_commit_of_several_chunks() {
     let harness = start().await;
     let mut client = harness.with_log("flights", 300).await;
@@ -208,7 +208,7 @@ async fn a_commit_of_several_chunks() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn offset_delete_keeps_offsets_of_subscribed_topics() {
     let harness = start().await;
     let mut client = harness.with_log("flights", 2).await;

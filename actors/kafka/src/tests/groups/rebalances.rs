@@ -23,7 +23,7 @@ impl Member {
     /// Joins again as soon as a heartbeat reports a rebalance.
     async fn join_again(&mut self) {
         while self.beat().await != 27 {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
         self.send_join().await;
     }
@@ -85,7 +85,7 @@ async fn rebalance(members: &mut [Member], newcomers: usize) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_rebalance_assigns_all_members() {
     let harness = start().await;
     let mut client = harness.connect().await;
@@ -105,7 +105,7 @@ async fn every_rebalance_assigns_all_members() {
     assert_eq!(gone.beat().await, 25);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_after_a_join_wait_for_its_response() {
     let harness = start().await;
     let mut client = harness.connect().await;
@@ -153,7 +153,7 @@ async fn consume_until_complete(mut client: Client, size: usize) -> i32 {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_members_can_join_at_once() {
     const SIZE: usize = 8;
     let harness = start().await;
@@ -169,7 +169,7 @@ async fn many_members_can_join_at_once() {
     assert_eq!(generations.len(), 1, "all in the same generation: {generations:?}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_disconnects_during_a_rebalance_does_not_block_the_listener() {
     let harness = start().await;
     let mut client = harness.connect().await;

@@ -97,7 +97,7 @@ impl Worker {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bad_acknowledgement_changes_nothing_and_a_closed_connection_releases_its_locks() {
     let harness = Harness::start().await;
     let mut producer = harness.with_log("jobs", 1).await;
@@ -127,7 +127,7 @@ async fn a_bad_acknowledgement_changes_nothing_and_a_closed_connection_releases_
     assert_eq!(first.fetch(0, &[]).await.0, 122);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_busy_worker_keeps_its_connection_and_a_closed_one_uses_no_attempt() {
     let idle_timeout = Duration::from_secs(1);
     let harness = Harness::with(KafkaSettings { idle_timeout, ..KafkaSettings::default() }).await;
@@ -143,7 +143,7 @@ async fn a_busy_worker_keeps_its_connection_and_a_closed_one_uses_no_attempt() {
     assert_eq!(busy.fetch(1, &[(0, 0, &[1])]).await, (0, 0, vec![(1, 1, 1)]));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_name_belongs_to_one_type_of_group() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("jobs", 1).await;
@@ -172,7 +172,7 @@ async fn a_name_belongs_to_one_type_of_group() {
     assert_eq!(commit(&mut client, "g").await, 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_that_is_created_during_its_deletion_keeps_its_name() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("jobs", 1).await;
@@ -191,7 +191,7 @@ async fn a_group_that_is_created_during_its_deletion_keeps_its_name() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fetch_waits_for_its_fewest_bytes_without_a_lock_or_an_attempt() {
     let harness = Harness::start().await;
     let mut producer = harness.with_log("jobs", 1).await;
@@ -220,7 +220,7 @@ async fn a_fetch_waits_for_its_fewest_bytes_without_a_lock_or_an_attempt() {
     assert_eq!(fetched, Ok((0, 0, vec![(3, 3, 1)])));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_locks_of_a_dropped_take_end_with_its_worker() {
     let harness = Harness::start().await;
     harness.with_log("jobs", 1).await;
@@ -239,7 +239,7 @@ async fn the_locks_of_a_dropped_take_end_with_its_worker() {
     assert_eq!(next.fetch(1, &[]).await, (0, 0, vec![(0, 0, 2)]));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repeated_names_in_a_heartbeat_hide_no_log() {
     let harness = Harness::start().await;
     let mut client = harness.with_log("jobs", 1).await;
@@ -251,7 +251,7 @@ async fn repeated_names_in_a_heartbeat_hide_no_log() {
     assert_eq!(refused.error_code, 42);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_settings_of_a_missing_group_are_listed() {
     let harness = Harness::start().await;
     let values = vec![("share.delivery.count.limit".to_owned(), Some("3".to_owned()))];

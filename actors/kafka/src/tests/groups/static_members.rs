@@ -15,7 +15,7 @@ async fn join_new(client: &mut Client, version: i16) -> JoinGroupResponse {
     joined
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_static_member_that_joins_again_keeps_its_assignment_and_fences_the_previous_client() {
     let harness = start().await;
     let mut client = harness.connect().await;
@@ -46,7 +46,7 @@ async fn a_static_member_that_joins_again_keeps_its_assignment_and_fences_the_pr
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_static_member_can_be_removed_by_its_instance_id() {
     let harness = start().await;
     let mut client = harness.connect().await;
