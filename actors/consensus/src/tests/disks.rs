@@ -19,7 +19,7 @@ use std::ops::Range;
 /// Three commands of this length fill the log.
 const LONG_COMMAND_BYTES: usize = 128 << 10;
 
-#[test]
+#[pyralog_scheduler::test]
 fn proposals_continue_when_a_full_disk_has_room_again() {
     let mut cluster = TestCluster::new(1, 1, None);
     cluster.bootstrap();
@@ -50,7 +50,7 @@ fn proposals_continue_when_a_full_disk_has_room_again() {
     });
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn after_a_failed_sync_the_replica_stops_until_the_next_process() {
     let mut cluster = TestCluster::new(1, 2, None);
     cluster.bootstrap();
@@ -67,7 +67,7 @@ fn after_a_failed_sync_the_replica_stops_until_the_next_process() {
     assert!(cluster.propose(2) >= 1);
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn the_log_stays_short_with_commands_of_any_size() {
     let mut cluster = TestCluster::new(3, 3, None);
     cluster.bootstrap();
@@ -96,7 +96,7 @@ fn the_log_stays_short_with_commands_of_any_size() {
     cluster.settle();
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn commands_follow_one_that_fills_the_log_alone() {
     let mut cluster = TestCluster::new(3, 3, None);
     cluster.bootstrap();
@@ -157,7 +157,7 @@ fn log_is_full(cluster: &TestCluster) -> bool {
 }
 
 /// The leader may send entries again that the replica has, or later ones.
-#[test]
+#[pyralog_scheduler::test]
 fn a_log_full_of_uncommitted_entries_accepts_the_entries_that_commit_them() {
     for first_sent in [1, 3] {
         let cluster = start_follower();
@@ -170,7 +170,7 @@ fn a_log_full_of_uncommitted_entries_accepts_the_entries_that_commit_them() {
     }
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn a_log_is_compacted_after_a_later_snapshot_has_replaced_the_one_in_progress() {
     let cluster = start_follower();
     append(&cluster, 0..3, Some(2), SLOW);
@@ -211,7 +211,7 @@ fn resign_with_postponed_purge(mutation: Option<RaftMutation>) -> (TestCluster, 
     (cluster, tail)
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn a_former_leader_purges_the_entries_that_it_kept_for_a_follower() {
     let (cluster, tail) = resign_with_postponed_purge(None);
     cluster.wait_until("its log is compacted", || !tail.is_full());
@@ -219,7 +219,7 @@ fn a_former_leader_purges_the_entries_that_it_kept_for_a_follower() {
 }
 
 /// On a slow machine the call to the follower can time out first, which ends the postponement.
-#[test]
+#[pyralog_scheduler::test]
 fn a_forgotten_purge_is_detected() {
     let stays_full = |_| {
         let (cluster, tail) = resign_with_postponed_purge(Some(RaftMutation::PurgeNotResumed));
@@ -229,7 +229,7 @@ fn a_forgotten_purge_is_detected() {
     assert!((0..10).any(stays_full), "not detected");
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn an_idle_group_of_one_does_nothing() {
     let mut cluster = TestCluster::new(1, 4, None);
     cluster.bootstrap();

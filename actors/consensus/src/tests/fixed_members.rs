@@ -5,7 +5,7 @@ use super::cluster::TestCluster;
 use crate::raft_types::Vote;
 use crate::{GroupKnowledge, ReplicaAdmission};
 
-#[test]
+#[pyralog_scheduler::test]
 fn two_replicas_start_a_group_whose_first_candidate_has_died() {
     for dead in 0..3 {
         let mut cluster = TestCluster::new(3, 7, None);

@@ -5,7 +5,7 @@ use super::*;
 use crate::RaftGroupError;
 use crate::mutation::RaftMutation;
 
-#[test]
+#[pyralog_scheduler::test]
 fn a_replaced_leader_refuses_a_command_that_only_its_log_had() {
     let mut cluster = TestCluster::new(3, 3, None);
     cluster.bootstrap();
@@ -41,7 +41,7 @@ fn confirm_replaced_leader(mutation: Option<RaftMutation>) -> Result<u64, RaftGr
     cluster.clients.block_on(confirmed).unwrap()
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn a_leader_that_is_cut_off_does_not_confirm_its_leadership() {
     let confirmed = confirm_replaced_leader(None);
     assert!(matches!(confirmed, Err(RaftGroupError::NotDone(_))), "{confirmed:?}");
@@ -64,7 +64,7 @@ fn terms_with_an_isolated_follower(mutation: Option<RaftMutation>) -> u64 {
     cluster.state(cluster.leader()).term - before
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn a_follower_that_receives_nothing_does_not_replace_the_leader() {
     assert_eq!(terms_with_an_isolated_follower(None), 0);
     assert_ne!(
@@ -75,7 +75,7 @@ fn a_follower_that_receives_nothing_does_not_replace_the_leader() {
 }
 
 /// The other replicas receive its heartbeats, but it does not receive their answers.
-#[test]
+#[pyralog_scheduler::test]
 fn a_leader_that_receives_nothing_is_replaced() {
     let mut cluster = TestCluster::new(3, 6, None);
     cluster.bootstrap();
@@ -92,7 +92,7 @@ fn a_leader_that_receives_nothing_is_replaced() {
 }
 
 /// Only this leader has the last command, so no other replica can be elected.
-#[test]
+#[pyralog_scheduler::test]
 fn a_leader_that_lost_its_quorum_leads_on_when_replicas_return() {
     let mut cluster = TestCluster::new(3, 7, None);
     cluster.bootstrap();
@@ -110,7 +110,7 @@ fn a_leader_that_lost_its_quorum_leads_on_when_replicas_return() {
     assert_eq!(cluster.settle(), [1, 2]);
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn five_replicas_work_without_two_of_them() {
     let mut cluster = TestCluster::new(5, 2, None);
     cluster.bootstrap();
@@ -132,7 +132,7 @@ fn five_replicas_work_without_two_of_them() {
 
 /// A vote then takes almost as long as a lease, and a new leader writes twice before its first
 /// heartbeat.
-#[test]
+#[pyralog_scheduler::test]
 fn elections_succeed_on_a_disk_with_slow_syncs() {
     let mut cluster = TestCluster::new(3, 0, None);
     for node in &cluster.nodes {

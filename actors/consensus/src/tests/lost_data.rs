@@ -109,7 +109,7 @@ fn leads_without_committed_entries(mutation: Option<RaftMutation>) -> bool {
     leads
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn a_restored_replica_votes_only_for_candidates_with_all_committed_entries() {
     assert!(!leads_without_committed_entries(None));
     assert!(leads_without_committed_entries(Some(RaftMutation::KnowledgeIgnored)), "not detected");
@@ -134,14 +134,14 @@ fn leads_without_the_longest_log(mutation: Option<RaftMutation>) -> bool {
     leads
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn the_replica_with_the_longest_log_gets_time_to_become_leader() {
     assert!(!leads_without_the_longest_log(None));
     assert!(leads_without_the_longest_log(Some(RaftMutation::KnowledgeIgnored)), "not detected");
 }
 
 /// It may have led in terms that it does not know of.
-#[test]
+#[pyralog_scheduler::test]
 fn a_replica_that_does_not_reach_all_others_starts_with_a_later_term() {
     let mut cluster = TestCluster::new(3, 10, None);
     cluster.bootstrap();
@@ -177,7 +177,7 @@ fn votes_again(mutation: Option<RaftMutation>) -> bool {
     }
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn a_restarted_replica_does_not_vote_in_a_term_in_which_it_may_have_voted() {
     assert!(!votes_again(None));
     assert!(votes_again(Some(RaftMutation::KnowledgeIgnored)), "not detected");

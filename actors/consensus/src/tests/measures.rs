@@ -39,6 +39,7 @@ async fn replaced(groups: Vec<RaftGroup>, clock: impl Clock) -> MonotonicTime {
 }
 
 #[test]
+#[ignore = "soak: bounds real time"]
 fn a_killed_leader_is_replaced_in_a_few_heartbeats() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = TestCluster::real(3, TIMING, folder.path());
@@ -94,6 +95,7 @@ fn measure_disk(folder: &Path, clock: &impl Clock) {
 }
 
 #[test]
+#[ignore = "soak: bounds real time"]
 fn concurrent_proposals_share_a_sync() {
     let seconds = if is_full() { 5.0 } else { 0.3 };
     for replicas in [1, 3] {

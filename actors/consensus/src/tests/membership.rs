@@ -12,7 +12,7 @@ fn cluster_with_group(nodes: u64, founders: usize, mutation: Option<RaftMutation
     cluster
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn members_are_added_and_removed() {
     let cluster = cluster_with_group(3, 1, None);
     for command in 0..200 {
@@ -51,7 +51,7 @@ fn members_are_added_and_removed() {
     assert_eq!(cluster.settle().len(), 201);
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn a_leader_gives_up_its_leadership_before_it_is_removed() {
     let cluster = cluster_with_group(3, 3, None);
     let old = cluster.leader();
@@ -67,7 +67,7 @@ fn a_leader_gives_up_its_leadership_before_it_is_removed() {
     cluster.propose(1);
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn the_last_voter_cannot_be_removed() {
     let cluster = cluster_with_group(1, 1, None);
     let store = cluster.nodes[0].member.store;
@@ -101,7 +101,7 @@ fn leads_without_admission(mutation: Option<RaftMutation>) -> bool {
     leads
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn a_replica_takes_no_part_before_it_is_admitted() {
     assert!(!leads_without_admission(None));
     assert!(leads_without_admission(Some(RaftMutation::AdmissionIgnored)), "not detected");

@@ -41,7 +41,7 @@ impl StoreBuilder<RaftTypes, GroupLogStorage, GroupStateMachine, ()> for Storage
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_storage_passes_the_tests_of_openraft() {
     Suite::test_all(StorageBuilder).await.unwrap();
 }

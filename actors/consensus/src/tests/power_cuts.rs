@@ -146,14 +146,14 @@ async fn history(seed: u64, mutation: Option<RaftMutation>) -> Result<(), String
     open(&disk, mutation).await.ok_or("it does not open")?.check(&model).await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acknowledged_changes_survive_power_cuts() {
     for seed in 0..300 {
         history(seed, None).await.unwrap_or_else(|what| panic!("seed {seed}: {what}"));
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deliberate_bugs_of_durability_are_detected() {
     for (bug, about) in [
         (RaftMutation::VoteNotDurable, "voted"),

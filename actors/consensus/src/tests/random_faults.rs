@@ -13,6 +13,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
+/// Computing takes no simulated time. Slow syncs let the clock move, and let faults hit commands in progress.
+const SYNC_TIME: Duration = Duration::from_millis(5);
+
 /// The result of a command, as the client sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
@@ -93,6 +96,9 @@ fn history(
 ) -> Result<(), String> {
     let entropy = SimEntropy::new(seed);
     let mut cluster = TestCluster::new(nodes, seed, mutation);
+    for node in &cluster.nodes {
+        node.sim.as_ref().unwrap().set_sync_time(SYNC_TIME);
+    }
     cluster.bootstrap();
     let (results, stop) = (Results::default(), Arc::new(AtomicBool::new(false)));
     let groups: RunningGroups = Arc::new(Mutex::new(cluster.groups()));
@@ -159,14 +165,14 @@ fn check_history(
     }
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn three_replicas_lose_no_committed_command() {
     for seed in pyralog_effort::seeds(2, 10, 200) {
         history(3, seed, 20, None).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
     }
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn five_replicas_lose_no_committed_command() {
     for seed in pyralog_effort::seeds(1, 5, 100) {
         history(5, seed, 20, None).unwrap_or_else(|what| panic!("seed {seed}: {what}"));

@@ -5,7 +5,7 @@ use super::*;
 use crate::RaftGroupError;
 use std::sync::atomic::Ordering;
 
-#[test]
+#[pyralog_scheduler::test]
 fn committed_commands_survive_kills_and_power_cuts() {
     let mut cluster = TestCluster::new(1, 7, None);
     cluster.bootstrap();
@@ -23,7 +23,7 @@ fn committed_commands_survive_kills_and_power_cuts() {
     assert_eq!(cluster.settle(), (0..60).collect::<Vec<_>>());
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn an_initial_state_is_used_only_when_nothing_is_stored() {
     let mut cluster = TestCluster::new(1, 8, None);
     cluster.nodes[0].seed = Some([5u64, 6].iter().flat_map(|n| n.to_le_bytes()).collect());
@@ -36,7 +36,7 @@ fn an_initial_state_is_used_only_when_nothing_is_stored() {
     assert_eq!(cluster.settle(), [5, 6, 7, 8]);
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn after_a_panic_of_the_state_machine_the_replica_is_restarted() {
     let mut cluster = TestCluster::new(1, 9, None);
     cluster.bootstrap();
@@ -50,7 +50,7 @@ fn after_a_panic_of_the_state_machine_the_replica_is_restarted() {
     cluster.wait_until("the replica has recovered", || group.failure().is_none());
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn a_replica_that_cannot_apply_a_command_stays_failed_over_its_restarts() {
     let mut cluster = TestCluster::new(1, 10, None);
     cluster.bootstrap();

@@ -22,7 +22,7 @@ fn calls_within(cluster: &TestCluster, from: &[RaftMember], time: Duration) -> u
     cluster.network.calls(from) - before
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn an_idle_group_keeps_its_leader_with_few_heartbeats_until_one_member_is_used() {
     let (cluster, leader) = idle_cluster(21);
     let term = cluster.state(leader).term;
@@ -46,7 +46,7 @@ fn an_idle_group_keeps_its_leader_with_few_heartbeats_until_one_member_is_used()
     });
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn an_idle_group_replaces_a_silent_leader() {
     let (cluster, old) = idle_cluster(22);
     let members = cluster.members();
