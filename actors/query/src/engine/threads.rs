@@ -176,7 +176,7 @@ mod tests {
         (threads.run(query).await.unwrap(), release)
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn blocked_threads_are_replaced_up_to_a_limit() {
         let threads = QueryThreads::start(1).unwrap();
         let mut held = Vec::new();

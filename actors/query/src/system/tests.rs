@@ -110,7 +110,7 @@ impl Fixture {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn the_directory_shows_its_nodes_logs_and_partitions() {
     let fixture = Fixture::new().await;
     let nodes = fixture.rows("SELECT name, roles, here, kafka, http FROM sys.nodes").await;
@@ -133,7 +133,7 @@ async fn the_directory_shows_its_nodes_logs_and_partitions() {
     assert_eq!(config, [["pyramid.listen_addr", "127.0.0.1:9092", "default"]]);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn counter_values_are_requested_only_if_used() {
     let fixture = Fixture::new().await;
     fixture.create_counter("tickets").await;
@@ -149,7 +149,7 @@ async fn counter_values_are_requested_only_if_used() {
     assert_eq!(fixture.rows(unknown).await, [["tickets", "true"]]);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_limit_stops_reading_a_system_table() {
     let fixture = Fixture::new().await;
     for number in 0..1_500 {
@@ -167,7 +167,7 @@ async fn a_limit_stops_reading_a_system_table() {
     assert!(fixture.obelisk.request_count() - before < 1_200, "more than a batch was asked for");
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn errors_of_system_tables_keep_their_code() {
     let fixture = Fixture::new().await;
     let error = fixture.try_rows("SELECT * FROM sys.actors").await.unwrap_err();
@@ -176,7 +176,7 @@ async fn errors_of_system_tables_keep_their_code() {
     assert_eq!(error.code, pyralog_model::ErrorCode::Unavailable);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn all_columns_have_a_plain_name_and_a_meaning() {
     let fixture = Fixture::new().await;
     let mut names = BTreeSet::new();

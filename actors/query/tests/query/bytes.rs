@@ -14,7 +14,7 @@ async fn node() -> Node {
     node
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn bytes_that_are_not_utf8_become_null_as_text() {
     let node = node().await;
     let cases = [
@@ -38,7 +38,7 @@ async fn bytes_that_are_not_utf8_become_null_as_text() {
     assert_eq!(names, ["_value || 'x'", "_value LIKE 'a%'"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn length_counts_bytes_or_characters() {
     let node = node().await;
     let cases = [
@@ -59,7 +59,7 @@ async fn length_counts_bytes_or_characters() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn substr_takes_bytes_and_other_functions_say_that_they_do_not() {
     let node = node().await;
     for (expression, expect) in [
@@ -80,7 +80,7 @@ async fn substr_takes_bytes_and_other_functions_say_that_they_do_not() {
     assert!(!refused.message.contains("Internal"), "{refused}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn groups_can_be_ordered_by_the_position_of_an_expression() {
     let node = node().await;
     let grouped = "SELECT text(_key), count(*) FROM events GROUP BY _key ORDER BY 1";
@@ -89,7 +89,7 @@ async fn groups_can_be_ordered_by_the_position_of_an_expression() {
     assert_eq!(node.rows(&format!("SELECT * FROM ({grouped} LIMIT 1)")).await, ["é 1"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_comment_ends_at_a_carriage_return() {
     let node = node().await;
     assert_eq!(node.rows("SELECT _offset FROM events -- old\rWHERE _offset = 1\r").await, ["1"]);

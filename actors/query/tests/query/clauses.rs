@@ -3,7 +3,7 @@
 use crate::node::Node;
 use pyralog_model::ErrorCode;
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn ignored_clauses_are_refused() {
     let node = Node::start().await;
     node.create("events", 1, "").await;
@@ -24,7 +24,7 @@ async fn ignored_clauses_are_refused() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn result_columns_have_unique_names() {
     let node = Node::start().await;
     let log = node.create("events", 1, "").await;

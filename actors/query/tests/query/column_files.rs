@@ -70,7 +70,7 @@ impl Pair {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn files_give_the_rows_and_warnings_of_the_records() {
     let pair = Pair::start().await;
     for node in &pair.nodes {
@@ -90,7 +90,7 @@ async fn files_give_the_rows_and_warnings_of_the_records() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_changed_schema_gets_new_files() {
     let pair = Pair::start().await;
     for node in &pair.nodes {
@@ -101,7 +101,7 @@ async fn a_changed_schema_gets_new_files() {
     assert_eq!(pair.files().len(), 3);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn damaged_and_missing_files_are_built_again() {
     let pair = Pair::start().await;
     let files = pair.files();
@@ -115,7 +115,7 @@ async fn damaged_and_missing_files_are_built_again() {
     pair.wait_for_files(sql).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn deleted_records_and_compaction_remove_files() {
     let pair = Pair::start().await;
     for node in &pair.nodes {
@@ -133,7 +133,7 @@ async fn deleted_records_and_compaction_remove_files() {
     until(|| pair.files().is_empty()).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn top_rows_keep_their_order_in_several_batches() {
     let node = Node::with_column_files().await;
     node.append_numbers(node.create("t", 1, "n INTEGER, pad TEXT").await, 0, 12_000, 1_000).await;

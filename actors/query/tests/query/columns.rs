@@ -12,7 +12,7 @@ const ALL: [Compression; 5] = [
     Compression::Zstd,
 ];
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn system_columns_have_the_values_that_were_sent() {
     let node = Node::start().await;
     let log = node.create("events", 2, "").await;
@@ -35,7 +35,7 @@ async fn system_columns_have_the_values_that_were_sent() {
     assert_eq!(ids, [first.to_string(), (first + 1).to_string()]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn typed_columns_are_decoded_from_every_compression() {
     let node = Node::start().await;
     let schema = "carrier TEXT, dep_delay BIGINT, time_hour TIMESTAMP, paid DECIMAL(9, 2)";
@@ -63,7 +63,7 @@ async fn typed_columns_are_decoded_from_every_compression() {
     assert_eq!((rows.len(), cost.values_coerced_to_null), (20, 10));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn control_records_are_rows_without_content() {
     let node = Node::start().await;
     let log = node.create("events", 1, "a BIGINT").await;
@@ -86,7 +86,7 @@ pub fn as_control(batch: &Bytes) -> Bytes {
     bytes.into()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_new_column_applies_to_old_records() {
     let node = Node::start().await;
     let log = node.create("events", 1, "a BIGINT").await;
@@ -97,7 +97,7 @@ async fn a_new_column_applies_to_old_records() {
     assert_eq!(node.rows("SELECT a, b FROM events").await, ["1 x", "2 NULL"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn scarab_ids_are_created_and_decoded() {
     let node = Node::start().await;
     let log = node.create("events", 1, "").await;
@@ -114,7 +114,7 @@ async fn scarab_ids_are_created_and_decoded() {
     assert!(gone.message.contains("no lease"), "{}", gone.message);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_query_has_one_strict_timestamp_and_the_next_query_a_later_one() {
     let node = Node::start().await;
     let log = node.create("events", 1, "").await;
@@ -131,7 +131,7 @@ async fn a_query_has_one_strict_timestamp_and_the_next_query_a_later_one() {
     assert_eq!(node.rows(same).await, ["3"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn json_fields_are_read_without_a_schema() {
     let node = Node::start().await;
     let log = node.create("events", 1, "").await;

@@ -13,7 +13,7 @@ async fn check(cases: &[(&str, &str)]) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn set_operations_count_equal_rows() {
     check(&[
         ("SELECT n FROM a EXCEPT ALL SELECT n FROM b", "1 1 3 NULL"),
@@ -25,7 +25,7 @@ async fn set_operations_count_equal_rows() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn null_makes_a_membership_unknown() {
     check(&[
         ("SELECT n FROM a WHERE n = 2 OR n NOT IN (SELECT n FROM b)", "2"),
@@ -48,7 +48,7 @@ async fn null_makes_a_membership_unknown() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn comparisons_see_casts_and_null_fields() {
     check(&[
         ("SELECT n FROM a WHERE (n + 0.21)::DECIMAL(9, 2)::INT = 3", "3"),
@@ -64,7 +64,7 @@ async fn comparisons_see_casts_and_null_fields() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_correlated_aggregate_has_a_row_without_input() {
     check(&[
         ("SELECT n FROM a WHERE 0 IN (SELECT count(*) FROM b WHERE b.n = a.n)", "3 NULL NULL"),
@@ -84,7 +84,7 @@ async fn a_correlated_aggregate_has_a_row_without_input() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn forms_without_a_correction_are_refused() {
     let node = Node::start().await;
     let nested =
@@ -98,7 +98,7 @@ async fn forms_without_a_correction_are_refused() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn times_keep_their_parts() {
     check(&[
         ("SELECT DATE '2024-01-01' + INTERVAL '12 hours'", "2024-01-01T12:00:00"),
@@ -117,7 +117,7 @@ async fn times_keep_their_parts() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_constant_beside_a_decimal_keeps_its_digits() {
     let node = Node::start().await;
     let log = node.create("t", 1, "p DECIMAL(12, 2)").await;
@@ -143,7 +143,7 @@ async fn a_constant_beside_a_decimal_keeps_its_digits() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_long_constant_is_rounded_only_beside_a_double() {
     let node = Node::start().await;
     let log = node.create("t", 1, "p DECIMAL(30, 2), x DOUBLE").await;

@@ -25,7 +25,7 @@ fn cube(columns: usize) -> String {
 
 const DOUBLING: &str = "SELECT n FROM # UNION ALL SELECT n FROM #";
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn exponential_statements_are_refused_before_planning() {
     let node = Node::start().await;
     let select = |form| format!("SELECT {} FROM range(2)", nested("value > 0", form, 20));
@@ -74,7 +74,7 @@ async fn exponential_statements_are_refused_before_planning() {
     assert_eq!(node.rows(&chained(DOUBLING, 5, "")).await, ["64"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_filter_does_not_double_with_each_subquery() {
     let sql = chained("SELECT n / n AS n FROM #", 30, "WHERE n > 0");
     assert_eq!(Node::start().await.rows(&sql).await, ["2"]);

@@ -65,7 +65,8 @@ impl PartitionStream for FaultyTable {
                     "asleep" => std::future::pending().await,
                     "blocked" => std::thread::sleep(Duration::from_secs(120)),
                     "stuck" => std::thread::sleep(Duration::from_millis(500)),
-                    _ => {}
+                    // This stands for computing, which takes no simulated time.
+                    _ => std::thread::sleep(Duration::from_millis(1)),
                 }
                 let rows = Int64Array::from_iter_values(n..n + 1_000);
                 let batch = RecordBatch::try_new(schema(), vec![Arc::new(rows)]);

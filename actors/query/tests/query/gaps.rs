@@ -2,6 +2,7 @@
 
 use crate::node::Node;
 use pyralog_model::{BatchBuilder, LogNumber, PartitionId};
+use std::time::Duration;
 
 /// Writes 40 records with 7 keys in batches of four, and waits until only the last record of each
 /// key is left.
@@ -27,12 +28,13 @@ async fn compacted(node: &Node) -> u64 {
         if view.has_gaps && view.sizes.segment_bytes < 1_200 {
             break;
         }
-        assert!(look < 10_000, "{view:?}");
+        assert!(look < 1_000, "{view:?}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
     log
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn remaining_records_are_read_and_counted() {
     let node = Node::start().await;
     compacted(&node).await;
@@ -55,7 +57,7 @@ async fn remaining_records_are_read_and_counted() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn records_appended_after_compaction_are_read() {
     let node = Node::start().await;
     let log = compacted(&node).await;

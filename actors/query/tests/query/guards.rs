@@ -40,7 +40,7 @@ async fn check_refused(node: &Node, queries: impl IntoIterator<Item = &str>) {
     assert!(grown < GROWTH_BYTES_MAX, "{} MiB", grown >> 20);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn functions_with_huge_results_are_refused() {
     let node = Node::start().await;
     let log = node.create("events", 1, "n BIGINT").await;
@@ -83,7 +83,7 @@ fn doubled_of(first: &str, steps: u32) -> String {
     format!("WITH t0 AS (SELECT {first} AS v FROM range(1)){steps_text} SELECT v FROM t{steps}")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn many_large_columns_are_refused() {
     let node = Node::start().await;
     let doubled = doubled_of("repeat('x', 1000 + value)", 24);
@@ -99,7 +99,7 @@ async fn many_large_columns_are_refused() {
     check_refused(&node, [&*doubled, &doubled_lists, &columns, &by_row, &copies]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn aggregates_account_for_collected_values() {
     let settings = QuerySettings { memory_bytes_per_query_max: 32 << 20, ..settings() };
     let node = Node::with(settings).await;
@@ -112,7 +112,7 @@ async fn aggregates_account_for_collected_values() {
     check_refused(&node, gathered).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn wide_types_and_collecting_windows_are_refused() {
     let node = Node::start().await;
     let long = format!("SELECT '{}' FROM range(8192)", "x".repeat(100_000));
@@ -127,7 +127,7 @@ async fn wide_types_and_collecting_windows_are_refused() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn functions_with_too_many_comparisons_are_refused() {
     let node = Node::start().await;
     for sql in [
@@ -143,7 +143,7 @@ async fn functions_with_too_many_comparisons_are_refused() {
     assert_eq!(node.rows(small).await, ["3 true"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn limited_functions_return_the_same_results() {
     let node = Node::start().await;
     let cases = [
@@ -176,7 +176,7 @@ async fn limited_functions_return_the_same_results() {
     assert_eq!(names, ["'a' || value", "upper('b' || value)"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn small_queries_succeed_beside_large_ones() {
     let node = Node::start().await;
     let options = || RunOptions { time_max: Some(Duration::from_secs(5)), ..RunOptions::default() };

@@ -23,6 +23,7 @@ const HEAVY: [&str; 8] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak: bounds real time"]
 async fn heavy_queries_stop_at_the_deadline_and_release_memory() {
     let settings = QuerySettings { threads: Some(2), ..QuerySettings::default() };
     let node = Node::with(settings).await;
@@ -42,6 +43,7 @@ async fn heavy_queries_stop_at_the_deadline_and_release_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak: bounds real time"]
 async fn small_queries_run_beside_a_heavy_one() {
     let settings = QuerySettings { threads: Some(1), ..QuerySettings::default() };
     let node = Node::with(settings).await;

@@ -35,7 +35,7 @@ async fn flights() -> Node {
     node
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn two_logs_are_joined_and_grouped() {
     let node = flights().await;
     let sql = "SELECT a.name, count(*) AS flights, avg(f.dep_delay) AS late \
@@ -44,7 +44,7 @@ async fn two_logs_are_joined_and_grouped() {
     assert_eq!(node.rows(sql).await, ["American 1 4.0", "United 3 3.0", "NULL 1 NULL"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn window_functions_run_over_partitions() {
     let node = flights().await;
     let sql = "SELECT carrier, day, sum(dep_delay) OVER (PARTITION BY carrier ORDER BY day), \
@@ -56,7 +56,7 @@ async fn window_functions_run_over_partitions() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn subqueries_unions_and_common_table_expressions_work() {
     let node = flights().await;
     let sql = "WITH late AS (SELECT carrier FROM flights WHERE dep_delay > 3) \
@@ -66,7 +66,7 @@ async fn subqueries_unions_and_common_table_expressions_work() {
     assert_eq!(node.rows(sql).await, ["American", "United", "of 5"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn partition_and_offset_can_order_and_group() {
     let node = flights().await;
     let sql = "SELECT _partition, max(_offset) FROM flights GROUP BY _partition ORDER BY 1";
@@ -77,7 +77,7 @@ async fn partition_and_offset_can_order_and_group() {
     assert_eq!(node.rows(sql).await, ["2 0", "1 0", "1 1"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_join_that_would_multiply_rows_comes_later() {
     let node = Node::start().await;
     for (name, records) in [("sales", 9_700), ("items", 97), ("days", 9_700)] {
@@ -97,7 +97,7 @@ async fn a_join_that_would_multiply_rows_comes_later() {
     assert_eq!(node.rows(sql).await, ["97"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_key_that_can_fail_sees_no_row_that_an_earlier_join_removes() {
     let node = Node::start().await;
     for (name, records) in [("sales", 1_940), ("items", 97)] {
@@ -111,7 +111,7 @@ async fn a_key_that_can_fail_sees_no_row_that_an_earlier_join_removes() {
 }
 
 /// PostgreSQL 15 cannot judge these. It takes the filtered column for a constant, and does not sort by it.
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_filtered_key_is_no_constant_after_grouping_sets() {
     let node = flights().await;
     let rows = "FROM flights WHERE carrier = 'UA' AND dep_delay > 0 GROUP BY";

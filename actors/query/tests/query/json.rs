@@ -6,7 +6,7 @@ use crate::text::collect;
 const ORDER: &str =
     r#"{"to": {"city": "Oslo", "zip": null}, "items": [{"n": 2}, {"n": 9007199254740993}]}"#;
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn operators_read_columns_and_values() {
     let node = Node::start().await;
     let log = node.create("orders", 1, "items TEXT").await;
@@ -49,7 +49,7 @@ async fn operators_read_columns_and_values() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn values_that_are_no_json_give_a_warning() {
     let node = Node::start().await;
     let log = node.create("orders", 1, "").await;

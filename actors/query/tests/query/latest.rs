@@ -3,7 +3,7 @@
 use crate::node::Node;
 use pyralog_model::BatchBuilder;
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn no_filter_brings_back_an_old_or_deleted_record() {
     let node = Node::start().await;
     let log = node.create("people", 2, "n INTEGER").await;

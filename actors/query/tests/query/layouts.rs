@@ -96,7 +96,7 @@ fn predicates() -> impl Strategy<Value = Predicate> {
     })
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn results_do_not_depend_on_batches_and_partitions() {
     let runtime = Runtime::new().unwrap();
     let node = runtime

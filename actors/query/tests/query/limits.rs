@@ -12,7 +12,7 @@ fn settings() -> QuerySettings {
     QuerySettings { threads: Some(2), ..QuerySettings::default() }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn only_read_only_statements_are_allowed() {
     let node = Node::start().await;
     node.create("flights", 1, "carrier TEXT").await;
@@ -52,7 +52,7 @@ async fn only_read_only_statements_are_allowed() {
     assert_eq!(node.queries.counters().failed, refused.len() as u64);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn too_complex_statements_are_refused() {
     let node = Node::start().await;
     let deep = |open: &str, close: &str, times: usize| {
@@ -83,7 +83,7 @@ async fn too_complex_statements_are_refused() {
     assert_eq!(node.rows("SELECT 1").await, ["1"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn long_statements_are_accepted() {
     let node = Node::start().await;
     let chain = |link: &str, times: usize| link.repeat(times);
@@ -105,7 +105,7 @@ async fn long_statements_are_accepted() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn memory_is_bounded_for_each_query() {
     let node =
         Node::with(QuerySettings { memory_bytes_per_query_max: 8 << 20, ..settings() }).await;
@@ -120,7 +120,7 @@ async fn memory_is_bounded_for_each_query() {
     until(|| node.queries.counters().memory_bytes == 0).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn memory_is_bounded_for_all_queries_together() {
     let node = Node::with(QuerySettings { memory_bytes_max: 4 << 20, ..settings() }).await;
     let sorted = "SELECT value FROM generate_series(1, 1000000) ORDER BY md5(value::TEXT)";
@@ -129,7 +129,7 @@ async fn memory_is_bounded_for_all_queries_together() {
     assert!(error.message.contains("4 MiB for all together (query_memory"), "{error}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn large_values_come_in_small_batches() {
     let node =
         Node::with(QuerySettings { memory_bytes_per_query_max: 24 << 20, ..settings() }).await;
@@ -142,7 +142,7 @@ async fn large_values_come_in_small_batches() {
     assert_eq!(lengths, [(512 << 10).to_string()]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn memory_is_reserved_before_decompression() {
     let per_query = |bytes| QuerySettings { memory_bytes_per_query_max: bytes, ..settings() };
     for (memory, is_enough) in [(16 << 20, false), (128 << 20, true)] {
@@ -159,7 +159,7 @@ async fn memory_is_reserved_before_decompression() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn every_kind_of_query_stops_at_the_deadline() {
     let node =
         Node::with(QuerySettings { time_max: Duration::from_millis(300), ..settings() }).await;
@@ -179,7 +179,7 @@ async fn every_kind_of_query_stops_at_the_deadline() {
     assert_eq!(node.rows("SELECT 1").await, ["1"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_query_that_blocks_all_threads_does_not_delay_others() {
     let node = Node::with(QuerySettings { threads: Some(1), ..settings() }).await;
     let options =
@@ -192,7 +192,7 @@ async fn a_query_that_blocks_all_threads_does_not_delay_others() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_panic_is_the_error_of_one_query() {
     let node = Node::start().await;
     let mut other = node.run("SELECT n FROM sys.endless").await;
@@ -206,7 +206,7 @@ async fn a_panic_is_the_error_of_one_query() {
     assert_eq!(node.rows("SELECT 1").await, ["1"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn runtime_errors_are_reported_without_engine_prefixes() {
     let node = Node::start().await;
     let log = node.create("numbers", 1, "n BIGINT").await;
@@ -218,7 +218,7 @@ async fn runtime_errors_are_reported_without_engine_prefixes() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn queries_wait_for_a_permit_and_excess_ones_are_refused() {
     let settings = QuerySettings { running_max: 2, waiting_max: 1, ..settings() };
     let node = Node::with(settings).await;
@@ -234,7 +234,7 @@ async fn queries_wait_for_a_permit_and_excess_ones_are_refused() {
     assert_eq!(node.queries.counters().waiting, 0);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_handle_outlives_the_actor() {
     let node = Node::start().await;
     let mut interrupted = node.run("SELECT n FROM sys.endless").await;
@@ -251,7 +251,7 @@ async fn the_handle_outlives_the_actor() {
                 Ok(_) => return,
                 Err(error) => assert_eq!(error.code, ErrorCode::Unavailable),
             }
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
     timeout(Duration::from_secs(10), healed).await.expect("it is started again");
@@ -260,7 +260,7 @@ async fn the_handle_outlives_the_actor() {
     assert!(queries.details.contains_key("served"), "{queries:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_idle_query_loses_its_memory_when_another_needs_it() {
     const JOIN: &str = "SELECT a.value FROM range(150000) a JOIN range(600000) b ON a.value * 999 = b.value / 4 * 999";
     let (memory_bytes_max, memory_bytes_per_query_max) = (32 << 20, 16 << 20);

@@ -3,7 +3,7 @@
 use crate::node::Node;
 use pyralog_model::ErrorCode;
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn logs_are_listed_and_described() {
     let node = Node::start().await;
     node.create("flights", 1, "carrier TEXT, \"Dep\" BIGINT").await;
@@ -31,7 +31,7 @@ async fn logs_are_listed_and_described() {
     assert_eq!(node.rows("SELECT \"Dep\" FROM log.flights").await, [""; 0]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn errors_for_unknown_names_suggest_similar_ones() {
     let node = Node::start().await;
     node.create("Flights", 1, "carrier TEXT, dep_delay BIGINT").await;
@@ -57,7 +57,7 @@ async fn errors_for_unknown_names_suggest_similar_ones() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn only_a_subquery_whose_planned_name_is_used_lacks_the_standard_names() {
     let node = Node::start().await;
     let sales = node.create("sales", 1, "id INT, \"buyers.id\" INT").await;

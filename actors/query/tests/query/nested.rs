@@ -328,7 +328,7 @@ fn check(
     assert_eq!(answer, expected, "{sql}");
 }
 
-#[test]
+#[pyralog_scheduler::test]
 fn nested_queries_agree_with_a_model() {
     let runtime = Runtime::new().unwrap();
     let node = runtime.block_on(Node::start());
@@ -352,7 +352,7 @@ fn nested_queries_agree_with_a_model() {
     checked.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_limit_in_a_subquery_keeps_its_rows() {
     let node = Node::start().await;
     table(&node, "few", &[20]).await;
@@ -369,7 +369,7 @@ async fn a_limit_in_a_subquery_keeps_its_rows() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_filter_keeps_the_names_of_its_columns() {
     let node = Node::start().await;
     table(&node, "few", &[20]).await;

@@ -228,7 +228,7 @@ impl Node {
 pub async fn until(holds: impl Fn() -> bool) {
     let waited = async {
         while !holds() {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
     timeout(WAIT_TIMEOUT, waited).await.expect("it does not come");

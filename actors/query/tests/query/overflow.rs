@@ -18,7 +18,7 @@ async fn extremes() -> Node {
     node
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn overflow_errors_suggest_a_wider_type() {
     let node = extremes().await;
     for (sql, named) in [
@@ -60,7 +60,7 @@ async fn overflow_errors_suggest_a_wider_type() {
     assert_eq!(error.code, ErrorCode::QueryInvalid, "{error}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn results_in_range_are_computed_normally() {
     let node = extremes().await;
     for (sql, expected) in [
@@ -99,14 +99,14 @@ async fn results_in_range_are_computed_normally() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn long_sums_are_planned_quickly() {
     let node = extremes().await;
     let chain = format!("SELECT n{} FROM extremes WHERE n = 1", " + 1".repeat(900));
     assert_eq!(node.rows(&chain).await, ["901"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn long_expressions_with_equal_prefixes_are_distinct() {
     let node = extremes().await;
     let [a, b] = [2, 3].map(|last| format!("n{} + {last}", " + 1".repeat(100)));

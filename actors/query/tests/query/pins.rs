@@ -40,7 +40,7 @@ async fn clean_up(node: &Node, witness: u64) {
     tokio::time::timeout(WAIT_TIMEOUT, passes).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_snapshot_keeps_its_keys_until_it_is_dropped() {
     let node = Node::start().await;
     let compacted = async |name| {
@@ -62,7 +62,7 @@ async fn a_snapshot_keeps_its_keys_until_it_is_dropped() {
     assert_eq!(node.rows("SELECT n FROM stock").await, ["2"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_pin_ends_at_its_deadline_and_its_reader_learns_that() {
     let node = Node::start().await;
     let log = node.create("witness", 1, "").await;
@@ -73,7 +73,7 @@ async fn a_pin_ends_at_its_deadline_and_its_reader_learns_that() {
     assert_eq!(pins.check(|_| true).await.unwrap_err().code, ErrorCode::Unavailable);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_snapshot_keeps_its_keys_if_its_log_gets_compaction_later() {
     let node = Node::start().await;
     let (log, snapshot) =
@@ -90,7 +90,7 @@ async fn a_snapshot_keeps_its_keys_if_its_log_gets_compaction_later() {
     assert_eq!(rows(&snapshot, "SELECT n FROM latest.stock").await.unwrap(), ["1"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_log_without_compaction_needs_no_pin() {
     let node = Node::start().await;
     let (log, witness) = (node.create("plain", 1, "").await, node.create("witness", 1, "").await);

@@ -15,7 +15,7 @@ async fn numbers() -> Node {
     node
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn queries_read_only_what_they_need() {
     let node = numbers().await;
     one_offset_reads_little(&node).await;
@@ -44,7 +44,7 @@ async fn one_offset_reads_little(node: &Node) {
     assert_eq!((rows.len(), cost.bytes_read), (0, 0));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_short_range_across_two_segments_reads_little() {
     let node = Node::start().await;
     let log = node.create_with("numbers", 1, "n BIGINT", &[("segment.bytes", "300000")]).await;
@@ -115,7 +115,7 @@ async fn the_latest_time_reads_the_end(node: &Node) {
     assert!(cost.records_read <= 300, "{cost:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_latest_time_is_right_for_times_in_any_order() {
     let (node, mut random) = (Node::start().await, SeededRandom::new(1));
     let log = node.create("times", 8, "n BIGINT").await;

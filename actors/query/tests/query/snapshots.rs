@@ -8,7 +8,7 @@ use pyralog_model::{
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn records_appended_during_a_query_are_not_seen() {
     let node = Node::start().await;
     let log = node.create("numbers", 1, "n BIGINT, pad TEXT").await;
@@ -26,7 +26,7 @@ async fn records_appended_during_a_query_are_not_seen() {
     assert_eq!(lines(&collect(twice.await).await.unwrap()), ["80000 80000"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_log_used_twice_has_one_snapshot() {
     let node = Node::start().await;
     let log = node.create("numbers", 1, "n BIGINT").await;
@@ -53,7 +53,7 @@ async fn a_log_used_twice_has_one_snapshot() {
     writer.await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn deleting_a_log_fails_the_queries_that_read_it() {
     let node = Node::start().await;
     let log = node.create("numbers", 1, "n BIGINT, pad TEXT").await;
@@ -69,7 +69,7 @@ async fn deleting_a_log_fails_the_queries_that_read_it() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn deleting_records_fails_the_queries_that_read_them() {
     let node = Node::start().await;
     let log = node.create("numbers", 1, "n BIGINT, pad TEXT").await;

@@ -24,7 +24,7 @@ fn is_empty(folder: &Path) -> bool {
     fs::read_dir(folder).unwrap().next().is_none()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn large_operators_spill_and_remove_their_files() {
     let folder = tempfile::tempdir().unwrap();
     let node = node(folder.path(), 1 << 30).await;
@@ -38,7 +38,7 @@ async fn large_operators_spill_and_remove_their_files() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_query_fails_when_it_cannot_spill() {
     let folder = tempfile::tempdir().unwrap();
     fs::create_dir_all(folder.path().join("datafusion-before-a-crash/file")).unwrap();

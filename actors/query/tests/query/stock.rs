@@ -12,7 +12,7 @@ const TABLES: &str =
 /// Each line has the code, the sorted rows or `fails`, and the statement.
 const CASES: &str = include_str!("stock.txt");
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn each_correction_is_right_and_still_needed() {
     let (node, stock, mut failures) = (Node::start().await, SessionContext::new(), Vec::new());
     let sorted = |batches: Vec<_>| {

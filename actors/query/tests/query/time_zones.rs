@@ -16,7 +16,7 @@ async fn node() -> Node {
     node
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_instant_stays_the_same_in_another_zone() {
     let node = node().await;
     for instant in [
@@ -56,7 +56,7 @@ async fn an_instant_stays_the_same_in_another_zone() {
     assert_eq!(node.rows(&both).await, ["true 2026-01-15T23:30:00Z 2026-01-16"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_instant_of_the_outer_query_stays_an_instant() {
     let node = node().await;
     for (column, day) in [("_timestamp", "2026-01-16"), ("plain", "2026-01-15")] {
@@ -72,7 +72,7 @@ async fn an_instant_of_the_outer_query_stays_an_instant() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_comparison_with_a_time_in_a_zone_compares_instants() {
     let node = node().await;
     for (column, expect) in [("_timestamp", "1"), ("zoned", "1"), ("plain", "0")] {
@@ -86,7 +86,7 @@ async fn a_comparison_with_a_time_in_a_zone_compares_instants() {
     assert_eq!(node.rows(&sql).await, ["1"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn local_times_that_are_skipped_or_repeated_have_an_instant() {
     let node = node().await;
     for (local, expect) in [
@@ -102,7 +102,7 @@ async fn local_times_that_are_skipped_or_repeated_have_an_instant() {
     assert!(unknown.message.contains("Europe/Atlantis"), "{unknown}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_column_and_its_conversion_can_be_selected_together() {
     let node = node().await;
     let rows = node.rows(&format!("SELECT plain, plain {BRUSSELS}, plain::DATE FROM events")).await;
@@ -110,7 +110,7 @@ async fn a_column_and_its_conversion_can_be_selected_together() {
     assert_eq!(node.rows(&format!("SELECT *, _timestamp {BRUSSELS} FROM events")).await.len(), 1);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_recursive_query_carries_an_instant() {
     let node = node().await;
     for (first, later, hour) in

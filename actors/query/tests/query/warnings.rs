@@ -19,7 +19,7 @@ async fn warnings(node: &Node, sql: &str) -> Vec<String> {
     rows.warnings().messages()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn json_behind_confluents_five_bytes_is_read() {
     let node = node_with("n BIGINT", &[b"\0\0\0\0\x07{\"n\": 1}", b"\xef\xbb\xbf{\"n\": 2}"]).await;
     let sql = "SELECT n, json_text(_value, 'n') FROM orders";
@@ -27,7 +27,7 @@ async fn json_behind_confluents_five_bytes_is_read() {
     assert_eq!(warnings(&node, sql).await, [""; 0]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn records_in_another_format_are_counted_with_their_format() {
     let avro = &b"\0\0\0\0\x07\x08Oslo\x54"[..];
     let node = node_with("n BIGINT, city TEXT", &[avro, b"{\"n\": 1}", avro]).await;
@@ -47,7 +47,7 @@ async fn records_in_another_format_are_counted_with_their_format() {
     assert_eq!(warnings(&node, "SELECT _value FROM orders").await, [""; 0]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn fields_that_do_not_fit_and_doubtful_times_are_counted_by_column() {
     let values =
         [&br#"{"at": 1709712000, "day": 45356}"#[..], br#"{"at": 1709712000000000, "day": 19787}"#];
