@@ -1,5 +1,6 @@
 //! Partitions and restores that change their nodes.
 
+use super::checks::assert_contains;
 use super::{StartConnected, of_replicas, with_bucket};
 use pyralog_simulated::*;
 use pyralog_tests::binary::RunningCommand;
@@ -40,10 +41,16 @@ fn a_restore_goes_on_without_the_node_that_fills_a_partition() {
         let reading = cluster.bucket().hold("GET", &objects);
         let words = ["log", "restore", "rides", "--as", "restored"];
         let command = RunningCommand::start(cluster.command(&words), b"");
-        cluster.kill(&reading.wait().node);
+        let killed = reading.wait().node;
+        cluster.kill(&killed);
         reading.fail(BucketFault::Down);
         let ended = command.finish();
-        assert_eq!(ended.code, 0, "{ended:?}");
+        if ended.code != 0 {
+            // The command has lost its own node. Its repetition waits for the same restore.
+            assert_eq!(ended.code, 4, "{ended:?}");
+            assert_contains(&ended.stderr, &format!("{} broke", cluster.node(&killed).http()));
+            cluster.run_retrying(&words);
+        }
         let restored = log.expect_as(&cluster, "restored");
         let mut nodes = of_replicas(&restored, "node");
         nodes.sort_by_key(ToString::to_string);
