@@ -17,6 +17,7 @@ use pyralog_trust::{Cookie, LoginToken};
 use rustls::{ClientConnection, StreamOwned};
 use serde_json::json;
 use std::fs;
+use std::io::{self, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -261,6 +262,25 @@ impl Cluster {
             )?,
         };
         let session = ClientConnection::new(config.into(), stream.peer_addr()?.ip().into())?;
-        Ok(Box::new(StreamOwned::new(session, stream)))
+        Ok(Box::new(StreamOwned::new(session, UnvectoredStream(stream))))
+    }
+}
+
+/// Hides `write_vectored`, which rustls prefers. On a full socket, it would block outside the scheduler.
+struct UnvectoredStream(TcpStream);
+
+impl Read for UnvectoredStream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer)
+    }
+}
+
+impl Write for UnvectoredStream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
