@@ -13,7 +13,7 @@ use crate::replicated_state::{ReplicatedState, decode_outcome};
 use pyralog_consensus::{COMMAND_BYTES_MAX, RaftGroup, RaftGroupError, RaftGroupState, RaftRole};
 use pyralog_directory::{
     ClusterCommand, ClusterOutcome, DIRECTORY_COMMAND_BYTES_MAX, DirectoryCommand,
-    DirectoryOutcome, LedgerCommand, LedgerOutcome,
+    DirectoryOutcome, LedgerCommand, LedgerOutcome, RestoreStage,
 };
 use pyralog_model::{ApiError, ErrorCode, StoreId};
 use std::fmt;
@@ -139,11 +139,16 @@ impl ObeliskGroup {
     /// again, as a command or in a snapshot.
     async fn propose(&self, command: &ClusterCommand) -> Result<ClusterOutcome, ApiError> {
         let level = self.state.read().directory.level();
+        // The old cluster had room for all that its restore adds, although it may have been full.
+        let restore = self.state.read().directory.cluster_restore();
+        let is_listing = matches!(restore, Some((_, RestoreStage::Listing)));
         let bytes = command.encode_proposal(level)?;
         let _permit = match command {
             // The directory of a follower may lack a deletion. Raft refuses its proposal anyway.
             ClusterCommand::Directory(command)
-                if command.is_addition() && self.raft_state().role == RaftRole::Leader =>
+                if command.is_addition()
+                    && !is_listing
+                    && self.raft_state().role == RaftRole::Leader =>
             {
                 Some(self.budget.admit(command, &self.state).await?)
             }

@@ -4,7 +4,8 @@ use super::ChosenPoint;
 use super::listing::{ListingStep, missing_steps};
 use crate::backups::Backups;
 use pyralog_directory::{
-    BackupCommand, Directory, FeatureLevel, LogEntry, RestoreSource, RestoreStage, ScramMechanism,
+    BackupCommand, Directory, DirectoryCommand, FeatureLevel, LogEntry, PartitionAssignment,
+    RestoreSource, RestoreStage, ScramMechanism,
 };
 use pyralog_model::{
     ApiError, ClusterId, ErrorCode, LogName, LogNumber, LogSettings, RegistryOwner, ResourceType,
@@ -238,6 +239,12 @@ impl Backups {
             self.shen.admin().require_level(FeatureLevel::LOG_ORIGINS, "this backup").await?;
         }
         let point = self.choose(source, target).await?;
+        let logs = point.as_ref().map_or(&catalog.logs, |point| &point.logs);
+        if self.directory().supported_level() < FeatureLevel::LONG_COMMANDS
+            && logs.iter().any(|log| needs_long_command(source, log))
+        {
+            self.shen.admin().require_level(FeatureLevel::LONG_COMMANDS, "this backup").await?;
+        }
         let next_log = point.iter().map(|it| it.next_log).fold(catalog.next_log, Ord::max);
         let last_log = LogNumber(next_log.0.saturating_add(SKIPPED_LOGS));
         let (admin, level) = (self.shen.admin(), self.directory().supported_level());
@@ -283,6 +290,13 @@ impl Backups {
         let now_ms = self.folder().time_ms(self.shen.view().node()).await?;
         Ok(versions.last().map_or(0, |newest| now_ms - newest.written_ms))
     }
+}
+
+/// True if the command that restores a log is long, even without the nodes of its partitions.
+fn needs_long_command(cluster: ClusterId, log: &LogEntry) -> bool {
+    let source = RestoreSource { cluster, log: log.number, until_ms: None, is_whole_cluster: true };
+    let (entry, assignment) = (Box::new(log.clone()), PartitionAssignment::Spread(Vec::new()));
+    DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, assignment, source }).is_long()
 }
 
 /// A warning if a rule denies the old name, but not the new one.
