@@ -51,7 +51,8 @@ impl TablePrinter {
     fn print_page(&mut self, out: &mut dyn Write) -> Result<(), Failure> {
         let page = std::mem::take(&mut self.page);
         let is_first = self.layout.is_none();
-        if page.iter().flatten().flatten().any(|cell| cell.len() > CELL_BYTES_MAX) {
+        let names = self.columns.iter().map(|column| &column.name);
+        if page.iter().flatten().flatten().chain(names).any(|cell| cell.len() > CELL_BYTES_MAX) {
             self.layout = Some(expanded_layout(&self.columns));
         }
         let layout =
@@ -131,7 +132,8 @@ fn choose_layout(
 
 fn expanded_layout(columns: &[SqlColumn]) -> TableLayout {
     let name = columns.iter().map(|column| column.name.chars().count()).max();
-    TableLayout::Expanded(name.unwrap_or(0))
+    // A width in a format string has 16 bits, too. The name of an expression can be longer.
+    TableLayout::Expanded(name.unwrap_or(0).min(CELL_BYTES_MAX))
 }
 
 /// Builds a table with numbers aligned to the right.
