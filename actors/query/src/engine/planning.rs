@@ -24,7 +24,6 @@ use datafusion::error::Result;
 use datafusion::execution::{DiskManager, SessionState, TaskContext};
 use datafusion::logical_expr::{Cast, Expr, LogicalPlan};
 use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_plan::joins::HashJoinExec;
 use datafusion::sql::parser::Statement;
 use pyralog_model::ApiError;
 use std::collections::BTreeMap;
@@ -152,10 +151,12 @@ async fn physical_plan(
     }
     let mut plan = planner.create_physical_plan(&optimized, state).await?;
     let placement = state.config().get_extension::<TaskPlacement>().unwrap_or_default();
-    // For a single thread, DataFusion divides no join by its keys. A shuffle needs that.
+    // For a single thread, DataFusion divides no join by its keys. A shuffle needs that. The physical plan of
+    // EXPLAIN has only text, so the logical one must show the join.
     if placement.has_divided()
         && state.config().target_partitions() == 1
-        && plan.exists(|part| Ok(part.is::<HashJoinExec>()))?
+        && optimized
+            .exists(|part| Ok(matches!(part, LogicalPlan::Join(join) if !join.on.is_empty())))?
     {
         state.config_mut().options_mut().execution.target_partitions = 2;
         plan = planner.create_physical_plan(&optimized, state).await?;
