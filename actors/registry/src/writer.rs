@@ -214,19 +214,15 @@ impl WriterJob {
                 "the log _schemas must have pyralog.durability=fsync, and must not be tiered",
             ));
         }
-        // This check spares the other registry an interruption.
+        // The other registry is not interrupted if the check or the claim in the bucket fails.
         if settings.registry_owner() == RegistryOwner::Clients {
-            self.check_adoptable(log, self.registry.current().await?).await?;
+            self.prepare_adoption(log, self.registry.current().await?).await?;
         }
         admin.set_registry_owner(log.id().log, RegistryOwner::Nobody).await?;
-        let prepared = async {
-            let state = self.whole_state(log).await?;
-            self.check_adoptable(log, Arc::clone(&state)).await?;
-            // Compaction may have removed the greatest ids, and a mirror may have missed them.
-            let losses = 1 + log.losses_since_last_record().min(LOSSES_MAX);
-            self.prepare_skip(&state, losses, view.last_retired_schema_id().await?).await
+        let skip = match self.whole_state(log).await {
+            Ok(state) => self.prepare_adoption(log, state).await,
+            Err(error) => Err(error),
         };
-        let skip = prepared.await;
         if skip.is_err() {
             admin.set_registry_owner(log.id().log, RegistryOwner::Clients).await?;
         }
@@ -234,6 +230,19 @@ impl WriterJob {
         self.prepared_skip = None;
         view.retire_schema_ids(self.whole_state(log).await?.last_id()).await?;
         Ok(admin.set_registry_owner(log.id().log, RegistryOwner::Pyralog).await?)
+    }
+
+    /// Checks the log, and claims the ids with which the registry continues. A second call reuses that claim.
+    async fn prepare_adoption(
+        &mut self,
+        log: &LedPartition,
+        state: Arc<RegistryState>,
+    ) -> Result<RegistryRecord, RegistryError> {
+        self.check_adoptable(log, Arc::clone(&state)).await?;
+        // Compaction may have removed the greatest ids, and a mirror may have missed them.
+        let losses = 1 + log.losses_since_last_record().min(LOSSES_MAX);
+        let retired = self.registry.shen.view().last_retired_schema_id().await?;
+        self.prepare_skip(&state, losses, retired).await
     }
 
     async fn check_adoptable(
