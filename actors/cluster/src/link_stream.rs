@@ -239,7 +239,7 @@ mod tests {
         (reader, writer, remote, connection)
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn bytes_are_passed_on_and_counted() {
         let (mut reader, mut writer, mut remote, connection) = link();
         remote.write_all(b"abc").await.unwrap();
@@ -249,7 +249,7 @@ mod tests {
         assert_eq!((&bytes, connection.byte_counts()), (b"abc", (3, 4)));
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn reading_fails_after_silence_but_not_while_bytes_arrive() {
         let (mut reader, _writer, mut remote, connection) = link();
         let sending = tokio::spawn(async move {
@@ -267,14 +267,14 @@ mod tests {
         drop(sending.await);
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn writing_fails_when_the_peer_reads_nothing() {
         let (_reader, mut writer, _remote, _) = link();
         let error = writer.write_all(&[0; 4_096]).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn closing_the_link_ends_a_pending_read() {
         let (mut reader, mut writer, _remote, connection) = link();
         let reading = tokio::spawn(async move { reader.read_u8().await });
@@ -285,7 +285,7 @@ mod tests {
         assert_eq!(connection.state(), LinkState::Ended);
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn a_ping_is_dropped_only_at_the_start_of_a_frame() {
         let (_reader, mut writer, mut peer, _) = link();
         let ping = [0, 0, 0, 0, 0, 0, 0, 4, 0x1a, 2, 0x1a, 0];

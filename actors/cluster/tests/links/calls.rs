@@ -20,7 +20,7 @@ fn calls_return_replies_or_errors() {
     assert_eq!(pyramid.ask(&format!("call {there} 99 1 5000")), "NoSuchService");
     assert_eq!(pyramid.ask(&format!("call {there} 0 1 5000")), "NoSuchService");
     assert_eq!(pyramid.ask(&format!("call {there} 3 1 5000")), "Unknown", "a panic");
-    assert_eq!(pyramid.ask(&format!("call {there} 2 1 200")), "Unknown", "a timeout");
+    assert_eq!(pyramid.ask(&format!("call {there} 5 1 200")), "Unknown", "a timeout");
     assert_eq!(
         pyramid.ask(&format!("call {there} 1 100 5000")),
         "ok 100",
@@ -69,6 +69,7 @@ fn two_endpoints_of_one_node_share_one_link() {
 }
 
 #[test]
+#[ignore = "soak: bounds real time"]
 fn concurrent_calls_are_limited() {
     let obelisk = Node::start(1);
     let mut pyramid = Node::start(2);

@@ -25,6 +25,7 @@ pub const ECHO: u16 = 1;
 pub const STUCK: u16 = 2;
 pub const PANIC: u16 = 3;
 pub const LARGE: u16 = 4;
+pub const SILENT: u16 = 5;
 
 /// A service for streams. Reads all bytes and sends their number.
 pub const COUNT: u16 = 1;
@@ -54,6 +55,7 @@ impl LinkService for TestService {
                 tokio::time::sleep(Duration::from_millis(1_500)).await;
                 Vec::new()
             }),
+            SILENT => Box::pin(std::future::pending()),
             PANIC => Box::pin(async { panic!("asked to") }),
             _ => {
                 let bytes = body.try_into().map_or(0, u32::from_be_bytes);
@@ -121,7 +123,7 @@ impl Node {
             clock: Arc::new(RealClock::new()),
             entropy: Arc::new(RealEntropy),
         });
-        for service in [ECHO, STUCK, PANIC, LARGE] {
+        for service in [ECHO, STUCK, PANIC, LARGE, SILENT] {
             links.serve(service, Arc::new(TestService(service)));
         }
         for service in [COUNT, IGNORE] {

@@ -117,6 +117,7 @@ async fn random_bytes_after_the_preamble_end_the_link_and_take_little_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "soak: bounds real time"]
 async fn a_connection_that_changes_a_byte_harms_no_node() {
     let mut obelisk = Node::start(1);
     let mut pyramid = Node::start(2);
@@ -152,6 +153,7 @@ async fn a_connection_that_changes_a_byte_harms_no_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "soak: bounds real time"]
 async fn idle_clients_do_not_block_other_nodes() {
     let mut obelisk = Node::start(1);
     let there = obelisk.address.clone();
@@ -175,6 +177,7 @@ async fn idle_clients_do_not_block_other_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "soak: bounds real time"]
 async fn a_client_that_opens_no_session_after_the_preamble_is_disconnected() {
     let mut obelisk = Node::start(1);
     let there = obelisk.address.clone();

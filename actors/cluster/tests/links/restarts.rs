@@ -19,6 +19,7 @@ fn a_restarted_peer_is_linked_again() {
 }
 
 #[test]
+#[ignore = "soak: bounds real time"]
 fn a_paused_peer_is_silent_until_it_continues() {
     let mut obelisk = Node::start(1);
     let there = obelisk.address.clone();
@@ -40,6 +41,7 @@ fn a_paused_peer_is_silent_until_it_continues() {
 }
 
 #[test]
+#[ignore = "soak: bounds real time"]
 fn a_peer_that_is_paused_for_long_is_dialled_again() {
     let mut obelisk = Node::start(1);
     let there = obelisk.address.clone();

@@ -5,6 +5,7 @@ use std::io::Write;
 use std::time::Duration;
 
 #[test]
+#[ignore = "soak: bounds real time"]
 fn a_call_is_fast_and_an_idle_link_uses_little_processor_time() {
     let mut obelisk = Node::start(1);
     let mut pyramid = Node::start(2);

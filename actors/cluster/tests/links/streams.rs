@@ -3,6 +3,7 @@
 use super::node::{Node, Settings};
 
 #[test]
+#[ignore = "soak: bounds real time"]
 fn calls_do_not_wait_for_a_transfer() {
     let obelisk = Node::start(1);
     let mut pyramid = Node::start(2);

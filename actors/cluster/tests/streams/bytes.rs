@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bytes_pass_in_both_directions_between_nodes_that_dial_each_other() {
     let [one, two] = [Node::start(1).await, Node::start(2).await];
     let mut sent = vec![0; 3_000_000];
@@ -37,7 +37,7 @@ async fn bytes_pass_in_both_directions_between_nodes_that_dial_each_other() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_sender_waits_while_the_peer_does_not_read() {
     let [one, two] = [Node::start(1).await, Node::start(2).await];
     let mut stream = one.links.open_stream(&two.address, PAUSED).await.unwrap();
@@ -57,7 +57,7 @@ async fn the_sender_waits_while_the_peer_does_not_read() {
     assert_eq!(stream.read_u64().await.unwrap(), (sent + chunk.len()) as u64);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_that_have_ended_are_not_counted() {
     let [one, two] = [Node::start(1).await, Node::start(2).await];
     let mut open = Vec::new();
@@ -77,7 +77,7 @@ async fn streams_that_have_ended_are_not_counted() {
     assert!(two.streams().await.contains("\"inbound\": \"0\""));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_streams_end_when_the_links_of_a_node_stop() {
     for stops_dialler in [true, false] {
         let [one, two] = [Node::start(1).await, Node::start(2).await];

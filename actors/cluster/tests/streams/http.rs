@@ -72,7 +72,7 @@ fn request(path: &str) -> Request<Empty<Bytes>> {
     Request::get(path).body(Empty::new()).unwrap()
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn connections_are_used_for_many_requests() {
     let [one, two] = [Node::start(1).await, Node::start(2).await];
     two.links.serve_http(HTTP, router(&Counts::default()));
@@ -91,7 +91,7 @@ async fn connections_are_used_for_many_requests() {
     assert_eq!(response.status(), StatusCode::NOT_FOUND);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bodies_of_unknown_length_are_streamed_in_both_directions() {
     let [one, two] = [Node::start(1).await, Node::start(2).await];
     two.links.serve_http(HTTP, router(&Counts::default()));
@@ -115,7 +115,7 @@ async fn bodies_of_unknown_length_are_streamed_in_both_directions() {
     assert!(body.next().await.is_none());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_waits_for_a_client_that_does_not_read() {
     let [one, two] = [Node::start(1).await, Node::start(2).await];
     let counts = Counts::default();
@@ -135,7 +135,7 @@ async fn a_server_waits_for_a_client_that_does_not_read() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_handler_is_dropped_when_its_client_gives_up() {
     let [one, two] = [Node::start(1).await, Node::start(2).await];
     let counts = Counts::default();
@@ -148,7 +148,7 @@ async fn a_handler_is_dropped_when_its_client_gives_up() {
     counts.wait_until_stuck(0).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_tell_whether_the_request_was_sent() {
     let [one, two] = [Node::start(1).await, Node::start(2).await];
     let client = one.links.http_client(HTTP);
@@ -174,7 +174,7 @@ async fn errors_tell_whether_the_request_was_sent() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_requests_can_start_at_once() {
     let [one, two] = [Node::start(1).await, Node::start(2).await];
     let counts = Counts::default();

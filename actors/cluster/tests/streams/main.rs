@@ -1,4 +1,4 @@
-//! Streams between nodes, over real sockets.
+//! Streams between nodes, over sockets.
 //!
 //! Streams do not use ractor's global groups, so here several nodes share one process.
 

@@ -6,7 +6,7 @@ use pyralog_model::ClusterId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_that_do_not_belong_together_get_no_stream() {
     let node = Node::start(1).await;
     let other_cluster = LinkIdentity { cluster: Some(ClusterId(8)), ..identity(2) };
@@ -24,7 +24,7 @@ async fn nodes_that_do_not_belong_together_get_no_stream() {
     assert!(node.streams().await.contains("\"inbound\": \"0\""));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_service_that_the_peer_does_not_offer_is_refused() {
     let [one, two] = [Node::start(1).await, Node::start(2).await];
     let refused = one.links.open_stream(&two.address, 99u16).await.unwrap_err();
@@ -32,7 +32,7 @@ async fn a_service_that_the_peer_does_not_offer_is_refused() {
     one.links.open_stream(&two.address, ECHO).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_version_without_streams_and_another_service_are_reported() {
     let node = Node::start(1).await;
     let answers: [(&[u8], _); 2] = [
