@@ -31,7 +31,7 @@ async fn change(node: &TestPyramid, change: AccessChange) {
     node.shen.admin().change_access(&[change]).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_right_in_use_ends_with_its_rule() {
     let (node, _, caller) = start().await;
     let rule = AccessRule {
@@ -51,7 +51,7 @@ async fn a_right_in_use_ends_with_its_rule() {
     assert!(caller.check(Operation::Read, ResourceType::Log, "orders").is_err());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_login_ends_with_its_password() {
     let (node, access, caller) = start().await;
     caller.check_login().unwrap();
@@ -60,7 +60,7 @@ async fn a_login_ends_with_its_password() {
     assert_eq!(caller.check_login().unwrap_err().code, ErrorCode::Unauthenticated);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_denial_reaches_the_audit_log() {
     let (mut node, access, caller) = start().await;
     caller.check(Operation::Read, ResourceType::Log, "salaries").unwrap_err();

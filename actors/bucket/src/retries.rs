@@ -32,7 +32,7 @@ mod tests {
     use std::cell::Cell;
     use std::future::ready;
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn only_failures_of_the_bucket_are_repeated() {
         for (code, failures, expected) in [
             (ErrorCode::TierUnavailable, 3, (true, 4)),

@@ -189,7 +189,7 @@ mod tests {
     use super::*;
     use pyralog_env::sim::SimDisk;
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn nothing_is_stored_after_a_failure_elsewhere_in_the_data_directory() {
         let disk = SimDisk::new(7);
         disk.create_dir_all(Path::new("/data")).unwrap();

@@ -65,7 +65,7 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU32, Ordering};
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn jobs_run_in_order_and_finish_before_the_worker_ends() {
         let worker = Worker::start("pyralog-test", HealthLatch::default()).unwrap();
         let seen = Arc::new(AtomicU32::new(0));

@@ -17,7 +17,7 @@ fn vote(log: &RaftLog, bytes: Vec<u8>) -> Vec<RaftStoreChange> {
     vec![RaftStoreChange::SetMetadata { group: log.group(), kind: RaftMetadata::Vote, bytes }]
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn queued_writes_of_many_groups_share_a_sync() {
     let disk = SimDisk::new(1);
     let logs = start(&disk, &HealthLatch::default());
@@ -43,7 +43,7 @@ async fn queued_writes_of_many_groups_share_a_sync() {
     assert!(together < alone * 50, "{together} operations for 200 groups, {alone} for one");
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn opening_a_group_fences_its_previous_writer() {
     let disk = SimDisk::new(2);
     let logs = start(&disk, &HealthLatch::default());
@@ -58,7 +58,7 @@ async fn opening_a_group_fences_its_previous_writer() {
     assert_eq!(logs.open(7).await.unwrap().1.vote, Some(vec![3]));
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_failed_sync_is_final_for_all_groups() {
     let (disk, health) = (SimDisk::new(3), HealthLatch::default());
     let logs = start(&disk, &health);
@@ -70,7 +70,7 @@ async fn a_failed_sync_is_final_for_all_groups() {
     assert!(matches!(refused, Err(RaftLogError::Failed(_))), "{refused:?}");
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn snapshots_are_stored_whole_and_wait_for_room_on_a_full_disk() {
     let disk = SimDisk::new(4);
     let logs = start(&disk, &HealthLatch::default());
@@ -87,7 +87,7 @@ async fn snapshots_are_stored_whole_and_wait_for_room_on_a_full_disk() {
     let (second, writer) = (snapshot(20, 9_000_000), log.clone());
     let saving = tokio::spawn(async move { writer.save_snapshot(&second).await.map(|()| second) });
     while !log.is_disk_full() {
-        tokio::task::yield_now().await;
+        tokio::time::sleep(std::time::Duration::from_millis(1)).await;
     }
     disk.set_capacity(u64::MAX);
     let second = saving.await.unwrap().unwrap();

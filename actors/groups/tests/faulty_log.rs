@@ -7,7 +7,7 @@ use pyralog_groups::*;
 use pyralog_model::ErrorCode;
 use ractor::call_t;
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn writes_during_an_append_share_the_next_one() {
     let fixture = Fixture::start(settings()).await;
     let first = fixture.commit(0, 1);
@@ -33,7 +33,7 @@ async fn writes_during_an_append_share_the_next_one() {
     fixture.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn after_a_refused_append_the_next_one_succeeds() {
     let fixture = Fixture::start(settings()).await;
     *fixture.log.fate.lock().unwrap() = AppendFate::Refused;
@@ -45,7 +45,7 @@ async fn after_a_refused_append_the_next_one_succeeds() {
     fixture.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn after_an_unknown_outcome_the_log_is_replayed() {
     let fixture = Fixture::start(settings()).await;
     for (fate, offset, found) in
@@ -62,7 +62,7 @@ async fn after_an_unknown_outcome_the_log_is_replayed() {
     fixture.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_new_actor_waits_for_the_append_of_the_previous_one() {
     let fixture = Fixture::start(settings()).await;
     let commit = fixture.commit(0, 1);
@@ -77,7 +77,7 @@ async fn a_new_actor_waits_for_the_append_of_the_previous_one() {
     fixture.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_waiting_member_gets_an_error_when_the_coordinator_is_killed() {
     let mut slow = settings();
     slow.initial_rebalance_delay = std::time::Duration::from_secs(60);
@@ -94,7 +94,7 @@ async fn a_waiting_member_gets_an_error_when_the_coordinator_is_killed() {
     fixture.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn requests_are_refused_when_the_queue_is_full() {
     let mut few = settings();
     few.limits.queue_bytes_max = 1_000;
@@ -126,7 +126,7 @@ async fn requests_are_refused_when_the_queue_is_full() {
     fixture.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_recreated_log_does_not_inherit_a_pending_offset() {
     let fixture = Fixture::start(settings()).await;
     let commit = fixture.commit(0, 7);
@@ -140,7 +140,7 @@ async fn a_recreated_log_does_not_inherit_a_pending_offset() {
     fixture.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_log_recreated_while_the_coordinator_is_down_does_not_inherit_offsets() {
     let fixture = Fixture::start(settings()).await;
     fixture.allow_appends(1);
@@ -163,7 +163,7 @@ async fn a_log_recreated_while_the_coordinator_is_down_does_not_inherit_offsets(
     fixture.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn requests_during_a_replay_are_answered_after_it() {
     let fixture = Fixture::start(settings()).await;
     fixture.allow_appends(1);

@@ -13,7 +13,7 @@ fn code<T>(result: Result<T, GroupError>) -> Option<ErrorCode> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_deposed_coordinator_answers_no_request() {
     let fixture = Fixture::start(settings()).await;
     let groups = &fixture.groups;
@@ -41,7 +41,7 @@ async fn a_deposed_coordinator_answers_no_request() {
     fixture.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_coordinator_that_is_not_confirmed_neither_assigns_nor_fences() {
     let fixture = Fixture::start(settings()).await;
     fixture.allow_appends(usize::MAX >> 4);
@@ -64,7 +64,7 @@ async fn a_coordinator_that_is_not_confirmed_neither_assigns_nor_fences() {
     fixture.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn waiting_members_are_sent_away_when_the_partition_moves() {
     let mut slow = settings();
     slow.initial_rebalance_delay = std::time::Duration::from_secs(60);
@@ -83,7 +83,7 @@ async fn waiting_members_are_sent_away_when_the_partition_moves() {
     fixture.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_request_waits_for_the_next_leader() {
     let fixture = Fixture::start(settings()).await;
     fixture.log.set_leader(Leader::Nobody);
@@ -111,7 +111,7 @@ fn sync_of_nobody() -> SyncGroup {
 }
 
 /// Two nodes lead the partition in turn. Some commits are in progress while it moves.
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn committed_offsets_never_go_back() {
     let log = FakeLog::new();
     let nodes = [

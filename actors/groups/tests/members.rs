@@ -72,7 +72,7 @@ pub async fn commit_with_retries(groups: &Groups, commit: CommitOffsets) {
             match groups.commit(commit.clone()).await {
                 Ok(answers) => return assert_eq!(answers, [Ok(())]),
                 Err(GroupError::Loading | GroupError::Unavailable(_)) => {
-                    tokio::task::yield_now().await;
+                    tokio::time::sleep(Duration::from_millis(1)).await;
                 }
                 Err(error) => panic!("{error}"),
             }
@@ -112,7 +112,7 @@ pub async fn kill_coordinator(tree: &ActorRef<SupervisorMessage>, group: &str) {
 pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let waited = tokio::time::timeout(Duration::from_secs(20), async {
         while !holds().await {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
     waited.await.unwrap_or_else(|_| panic!("not within 20 s: {what}"));

@@ -26,7 +26,7 @@ async fn two_members(groups: &Groups) -> (JoinGroupResult, JoinGroupResult) {
     (one, two)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_group_survives_a_killed_coordinator_and_a_restart() {
     let storage = TestMachine::new(11);
     let node = Node::start(&storage, settings()).await;
@@ -53,7 +53,7 @@ async fn a_group_survives_a_killed_coordinator_and_a_restart() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_first_coordinated_group_creates_the_internal_log() {
     let node = Node::start(&TestMachine::new(11), settings()).await;
     assert_eq!(node.groups.list().await, Ok(Vec::new()));
@@ -74,7 +74,7 @@ async fn the_first_coordinated_group_creates_the_internal_log() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn offsets_of_a_deleted_log_are_deleted() {
     let node = Node::start(&TestMachine::new(11), settings()).await;
     let number = node.create_log("log").await;
@@ -91,7 +91,7 @@ async fn offsets_of_a_deleted_log_are_deleted() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_checkpoint_truncates_the_log() {
     let mut settings = settings();
     settings.limits.checkpoint_bytes_min = 4_000;
@@ -116,7 +116,7 @@ async fn a_checkpoint_truncates_the_log() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_full_disk_refuses_commits_and_keeps_acknowledged_ones() {
     let storage = TestMachine::new(11);
     let node = Node::start(&storage, settings()).await;
@@ -144,7 +144,7 @@ async fn a_full_disk_refuses_commits_and_keeps_acknowledged_ones() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_node_names_the_coordinating_node_and_lists_its_own_groups() {
     let storage = TestMachine::new(11);
     let here = Node::start(&storage, settings()).await;

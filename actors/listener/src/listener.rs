@@ -95,7 +95,7 @@ mod tests {
         Listener::new(bound, "test", limits, Vitals::default()).unwrap()
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn a_client_waits_while_the_listener_restarts() {
         let bound = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listen(&bound).address().unwrap();
@@ -107,7 +107,7 @@ mod tests {
         assert_eq!(timeout(LIMIT, served.read_u8()).await.unwrap().unwrap(), b'x');
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn a_client_waits_until_a_displaced_connection_has_closed() {
         let bound = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let (limits, address) =
@@ -125,7 +125,7 @@ mod tests {
         timeout(LIMIT, listener.accept()).await.unwrap().1.unwrap();
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn a_client_beyond_the_limit_is_refused_or_waits() {
         let listener = listen(&std::net::TcpListener::bind("127.0.0.1:0").unwrap());
         let connect = async || Connection::connect(listener.address().unwrap()).await.unwrap();

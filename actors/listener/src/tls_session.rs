@@ -261,7 +261,7 @@ mod tests {
         timeout(LIMIT, both).await.unwrap()
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn a_slow_reader_gets_all_bytes_of_a_writer_that_never_flushes() {
         for is_dropped in [false, true] {
             let (mut client, server) = connect(1).await.unwrap();
@@ -280,7 +280,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn the_certificate_of_another_cluster_is_refused() {
         assert_eq!(connect(2).await.unwrap_err().kind(), std::io::ErrorKind::InvalidData);
     }

@@ -204,7 +204,7 @@ mod tests {
         assert_eq!(hub.directory().last_index(), 1);
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn a_node_that_starts_waits_for_the_changes_that_it_has_missed() {
         let has_caught_up =
             |hub: &DirectoryHub| hub.wait_until_caught_up().now_or_never().is_some();
@@ -220,7 +220,7 @@ mod tests {
         tokio::time::timeout(CATCH_UP_TIMEOUT, stuck.wait_until_caught_up()).await.unwrap();
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn the_directory_never_goes_back_and_waiters_are_notified() {
         let hub = DirectoryHub::default();
         let waiting = hub.clone();

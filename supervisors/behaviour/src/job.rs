@@ -130,7 +130,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[pyralog_scheduler::test]
     async fn errors_cause_a_backoff_that_only_a_success_ends() {
         let ((events, mut received), vitals) = (mpsc::unbounded_channel(), Vitals::default());
         tokio::spawn(run_job(Flaky { rounds: 0, events }, vitals.clone()));

@@ -31,7 +31,7 @@ fn mount(folder: &Path) {
     fs::rename(folder.with_extension("unmounted"), folder).unwrap();
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn no_object_is_written_into_the_mount_point() {
     let temporary = tempfile::tempdir().unwrap();
     let folder = temporary.path().join("bucket");
@@ -49,7 +49,7 @@ async fn no_object_is_written_into_the_mount_point() {
     assert_eq!(partition.objects().await.unwrap()[&name].bytes, 7);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_write_fails_if_the_file_system_goes_away_during_it() {
     for is_mounted_again in [false, true] {
         let temporary = tempfile::tempdir().unwrap();
@@ -69,7 +69,7 @@ async fn a_write_fails_if_the_file_system_goes_away_during_it() {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_range_of_schema_ids_is_claimed_once_and_never_in_the_mount_point() {
     let temporary = tempfile::tempdir().unwrap();
     let folder = temporary.path().join("bucket");

@@ -6,7 +6,7 @@ use pyralog_model::{ClusterId, Offset, PartitionId};
 use pyralog_tier::{ObjectName, TierManifest};
 use std::sync::Arc;
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn an_old_writer_commits_neither_a_used_number_nor_a_deleted_one() {
     let bucket = Bucket::new(Arc::new(InMemory::new()), "memory").unwrap();
     let series = bucket.cluster(ClusterId(1)).partition(PartitionId::new(1, 0)).manifests();
@@ -21,7 +21,7 @@ async fn an_old_writer_commits_neither_a_used_number_nor_a_deleted_one() {
     assert_eq!(series.newest().await.unwrap(), Some(manifest(3)));
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn the_error_of_a_damaged_page_names_that_page() {
     let bucket = Bucket::new(Arc::new(InMemory::new()), "memory").unwrap();
     let series = bucket.cluster(ClusterId(1)).partition(PartitionId::new(1, 0)).manifests();

@@ -11,7 +11,7 @@ fn both_ways() -> [(Messaging, Messaging); 2] {
     [(alone.clone(), alone), (caller, server)]
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_slow_actor_makes_its_sender_wait_and_gets_everything_in_order() {
     for (caller, server) in both_ways() {
         let slot = register(&server, "slow");
@@ -42,7 +42,7 @@ async fn a_slow_actor_makes_its_sender_wait_and_gets_everything_in_order() {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_restart_fails_the_running_call_and_delays_the_next() {
     for (caller, server) in both_ways() {
         let slot = register(&server, "a");
@@ -63,7 +63,7 @@ async fn a_restart_fails_the_running_call_and_delays_the_next() {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_call_that_timed_out_in_the_queue_is_not_delivered_later() {
     for (caller, server) in both_ways() {
         let slot = register(&server, "a");
@@ -76,7 +76,7 @@ async fn a_call_that_timed_out_in_the_queue_is_not_delivered_later() {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_caller_with_other_types_is_understood_or_refused() {
     for (caller, server) in both_ways() {
         let _slot = serve_echo(&server, "a", "").await;
@@ -90,7 +90,7 @@ async fn a_caller_with_other_types_is_understood_or_refused() {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn the_largest_reply_arrives_and_a_larger_one_is_an_error() {
     let (caller, server, _) = two_nodes();
     let slot = register(&server, "a");
@@ -106,7 +106,7 @@ async fn the_largest_reply_arrives_and_a_larger_one_is_an_error() {
     assert_eq!(actor.call(999_998, TIMEOUT).await.unwrap_err().code, ErrorCode::MessageInvalid);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn an_unknown_or_withdrawn_name_fails_quickly() {
     for (caller, server) in both_ways() {
         let actor = caller.actor::<i32, String>("a");
@@ -120,7 +120,7 @@ async fn an_unknown_or_withdrawn_name_fails_quickly() {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn calls_go_to_the_next_node_when_the_first_dies() {
     let (caller, second, link) = two_nodes();
     let third = node(3);
@@ -134,7 +134,7 @@ async fn calls_go_to_the_next_node_when_the_first_dies() {
     assert_eq!(actor.call(2, TIMEOUT).await.unwrap(), "third 2");
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn the_death_of_a_node_ends_the_calls_that_wait_for_it() {
     let (caller, server, link) = two_nodes();
     let slot = register(&server, "a");
@@ -153,7 +153,7 @@ async fn the_death_of_a_node_ends_the_calls_that_wait_for_it() {
     assert_eq!(caller.metrics().messages_lost, 1);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn late_and_damaged_batches_are_dropped() {
     let server = node(2);
     let slot = register(&server, "a");
@@ -192,7 +192,7 @@ impl MessagingLink for ResettingLink {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_reply_is_repeated_after_a_reset_of_the_link() {
     let (caller, server) = (node(1), node(2));
     connect(&caller, &server);

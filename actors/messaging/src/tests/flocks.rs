@@ -3,7 +3,7 @@
 use super::*;
 use tokio::time::timeout;
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn each_death_and_each_return_is_one_event_for_each_member() {
     let (observer, mut server, link) = two_nodes();
     let flock = observer.flock("worker/*");
@@ -28,7 +28,7 @@ async fn each_death_and_each_return_is_one_event_for_each_member() {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_short_silence_removes_nobody() {
     let (observer, server, link) = two_nodes();
     let (_, mut events) = observer.flock("*").subscribe();
@@ -41,7 +41,7 @@ async fn a_short_silence_removes_nobody() {
     assert!(matches!(events.next().await, FlockEvent::Added(member) if member.name == "b"));
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_subscriber_that_falls_behind_gets_the_difference() {
     let server = node(1);
     let (gone, _kept) = (register(&server, "gone"), register(&server, "kept"));
@@ -54,7 +54,7 @@ async fn a_subscriber_that_falls_behind_gets_the_difference() {
     assert!(timeout(SHORT_TIMEOUT, events.next()).await.is_err());
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_map_asks_each_member_on_its_own_node_and_repeats() {
     let (caller, server, _) = two_nodes();
     let _slots =

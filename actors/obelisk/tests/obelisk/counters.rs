@@ -8,7 +8,7 @@ use pyralog_pharaoh::{CLAIM_MAX, ObeliskRequest, ObeliskResponse, ObeliskService
 use std::collections::BTreeSet;
 use std::path::Path;
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn counters_skip_nothing_after_a_clean_stop() {
     let mut fixture = Fixture::new(1);
     let running = fixture.start().await;
@@ -32,7 +32,7 @@ async fn counters_skip_nothing_after_a_clean_stop() {
     // The next range is being allocated. A stop at that moment would skip it.
     let allocated = async {
         while running.counter_value(leased).await.durable_bound == 1_000_000 {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         }
     };
     tokio::time::timeout(TIMEOUT, allocated).await.expect("the next range is allocated ahead");
@@ -48,7 +48,7 @@ async fn counters_skip_nothing_after_a_clean_stop() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn nothing_is_issued_twice_over_stops_kills_and_power_cuts() {
     let mut fixture = Fixture::new(2);
     let mut values = [Vec::new(), Vec::new(), Vec::new(), Vec::new()];
@@ -92,7 +92,7 @@ async fn nothing_is_issued_twice_over_stops_kills_and_power_cuts() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn concurrent_claims_share_syncs() {
     let mut fixture = Fixture::new(3);
     fixture.arena.fsync_on_increment = true;
@@ -123,7 +123,7 @@ async fn concurrent_claims_share_syncs() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn invalid_claims_are_rejected() {
     let mut fixture = Fixture::new(4);
     let running = fixture.start().await;
@@ -150,7 +150,7 @@ async fn invalid_claims_are_rejected() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_failed_sync_stops_all_counters_for_good() {
     let mut fixture = Fixture::new(6);
     let running = fixture.start().await;
@@ -173,7 +173,7 @@ async fn a_failed_sync_stops_all_counters_for_good() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_damaged_counter_does_not_affect_others() {
     let mut fixture = Fixture::new(7);
     fixture.arena.fsync_on_increment = true;
@@ -211,7 +211,7 @@ async fn a_damaged_counter_does_not_affect_others() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_failure_elsewhere_in_the_data_directory_stops_all_issuing() {
     let mut fixture = Fixture::new(8);
     let running = fixture.start().await;
@@ -244,7 +244,7 @@ async fn assert_stops(running: &RunningObelisk, victim: &str, request: ObeliskRe
     let refused = tokio::time::timeout(TIMEOUT, async {
         loop {
             match running.call(request.clone()).await {
-                Ok(_) => tokio::task::yield_now().await,
+                Ok(_) => tokio::time::sleep(std::time::Duration::from_millis(1)).await,
                 Err(error) => return error,
             }
         }

@@ -68,7 +68,7 @@ async fn follow(running: &RunningObelisk, mut copy: Directory) -> Directory {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn only_changes_of_logs_and_counters_can_be_proposed() {
     let mut fixture = Fixture::new(1);
     let running = fixture.start_with_lane().await;
@@ -117,7 +117,7 @@ async fn only_changes_of_logs_and_counters_can_be_proposed() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn followers_wait_for_the_next_change() {
     let mut fixture = Fixture::new(2);
     let running = fixture.start_with_lane().await;
@@ -142,7 +142,7 @@ async fn followers_wait_for_the_next_change() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_follower_survives_a_restart_of_the_change_feed() {
     let mut fixture = Fixture::new(3);
     let running = fixture.start().await;
@@ -177,7 +177,7 @@ async fn a_follower_survives_a_restart_of_the_change_feed() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_number_of_waiting_followers_is_bounded() {
     let mut fixture = Fixture::new(4);
     fixture.limits.followers_max = 2;
@@ -203,7 +203,7 @@ async fn the_number_of_waiting_followers_is_bounded() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_follower_that_is_far_behind_gets_a_snapshot() {
     let mut fixture = Fixture::new(5);
     fixture.limits.commands_max = 10;
@@ -244,7 +244,7 @@ async fn a_follower_that_is_far_behind_gets_a_snapshot() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_directory_survives_power_cuts_and_a_full_disk() {
     let mut fixture = Fixture::new(6);
     let mut running = fixture.start().await;
@@ -277,7 +277,7 @@ async fn the_directory_survives_power_cuts_and_a_full_disk() {
     fixture.disk.set_capacity(u64::MAX);
     let recovered = tokio::time::timeout(TIMEOUT, async {
         while running.call(ObeliskRequest::Propose(create_log("after"))).await.is_err() {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         }
     });
     recovered.await.expect("the Obelisk recovers by itself");

@@ -222,7 +222,7 @@ impl RunningObelisk {
                     Err(ApiError {
                         code: ErrorCode::Unavailable | ErrorCode::ObeliskAway, ..
                     }) => {
-                        tokio::task::yield_now().await;
+                        tokio::time::sleep(Duration::from_millis(1)).await;
                     }
                     outcome => return outcome,
                 }

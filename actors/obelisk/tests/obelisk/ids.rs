@@ -28,7 +28,7 @@ async fn ids_in_time(fixture: &Fixture, running: &RunningObelisk, count: u32) ->
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn ids_increase_over_stops_kills_power_cuts_and_clock_jumps() {
     let mut fixture = Fixture::new(1);
     let mut running = fixture.start().await;
@@ -65,7 +65,7 @@ async fn ids_increase_over_stops_kills_power_cuts_and_clock_jumps() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn causal_timestamps_are_later_than_the_given_id() {
     let mut fixture = Fixture::new(2);
     let running = fixture.start().await;
@@ -86,7 +86,7 @@ async fn causal_timestamps_are_later_than_the_given_id() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn issued_ids_are_counted_and_the_lane_is_released() {
     let mut fixture = Fixture::new(3);
     let running = fixture.start().await;
@@ -109,7 +109,7 @@ async fn issued_ids_are_counted_and_the_lane_is_released() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_lease_is_extended_while_ids_are_requested() {
     let mut fixture = Fixture::new(4);
     let running = fixture.start().await;
@@ -142,7 +142,7 @@ async fn behind_the_wall(fixture: &Fixture, running: &RunningObelisk) -> [i64; 2
     [strict, id].map(|clock| fixture.clock.wall().0 - clock.unix_ms() as i64)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn ids_of_a_new_cluster_follow_the_wall_clock() {
     let mut fixture = Fixture::new(11);
     fixture.clock.set_wall(WallMillis(YEAR_2027_MS));
@@ -164,7 +164,7 @@ async fn ids_of_a_new_cluster_follow_the_wall_clock() {
 
 /// Early versions did not follow the wall clock of a new cluster. Their directories have leases
 /// from 2025-01-01.
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_cluster_with_leases_of_2025_follows_the_wall_clock_after_a_restart() {
     let mut fixture = Fixture::new(12);
     let running = fixture.start_with_lane().await;

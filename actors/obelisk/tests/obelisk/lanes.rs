@@ -17,7 +17,7 @@ async fn granted(running: &RunningObelisk, request: ObeliskRequest) -> LaneGrant
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_lane_is_leased_extended_and_released() {
     let mut fixture = Fixture::new(1);
     let running = fixture.start().await;

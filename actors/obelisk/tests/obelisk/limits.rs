@@ -16,7 +16,7 @@ use pyralog_pharaoh::{
 };
 use std::sync::Arc;
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn every_message_gets_an_answer() {
     let mut fixture = Fixture::new(1);
     let running = fixture.start().await;
@@ -45,7 +45,7 @@ async fn every_message_gets_an_answer() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn without_actors_requests_fail_and_limits_are_enforced() {
     let clock = Arc::new(SimClock::new(WallMillis(0)));
     let handle = ObeliskHandle::new(StoreId(1), clock, ObeliskLimits::default());
@@ -72,7 +72,7 @@ async fn without_actors_requests_fail_and_limits_are_enforced() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn every_actor_reports_its_state() {
     let mut fixture = Fixture::new(3);
     let running = fixture.start().await;
@@ -122,7 +122,7 @@ fn fixture_with_both_roles(seed: u64) -> Fixture {
     fixture
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_command_that_an_obelisk_could_not_decode_does_not_enter_the_raft_log() {
     let running = fixture_with_both_roles(4).start_with_lane().await;
     let start_with_address = |bytes| {
@@ -143,7 +143,7 @@ async fn a_command_that_an_obelisk_could_not_decode_does_not_enter_the_raft_log(
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_largest_schema_is_committed_and_survives_a_restart() {
     let mut fixture = fixture_with_both_roles(5);
     let running = fixture.start().await;
@@ -163,7 +163,7 @@ async fn the_largest_schema_is_committed_and_survives_a_restart() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_full_directory_refuses_additions_until_a_log_is_deleted() {
     let mut fixture = fixture_with_both_roles(6);
     fixture.limits.directory_bytes_max = 20_000;

@@ -139,7 +139,7 @@ async fn assert_refused(follower: &Follower, running: &RunningObelisk, member: N
     assert!(follower.pharaoh.call(ObeliskRequest::Status, CALL_TIMEOUT).await.is_ok());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_pyramid_refuses_an_obelisk_with_an_old_directory() {
     let mut fixture = Fixture::new(1);
     fixture.limits.commands_max = 10;

@@ -6,7 +6,7 @@ use pyralog_model::{CounterMode, ErrorCode, Incarnation, NodeNumber, StartToken}
 use pyralog_pharaoh::ObeliskRequest;
 use std::path::Path;
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_obelisk_founds_its_cluster_and_registers_itself() {
     let mut fixture = Fixture::new(1);
     let running = fixture.start().await;
@@ -31,7 +31,7 @@ async fn an_obelisk_founds_its_cluster_and_registers_itself() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn starts_are_numbered_and_copies_are_rejected() {
     let mut fixture = Fixture::new(2);
     let running = fixture.start().await;
@@ -61,7 +61,7 @@ async fn starts_are_numbered_and_copies_are_rejected() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_obelisk_with_old_tokens_does_not_start() {
     let mut fixture = Fixture::new(3);
     fixture.start().await.stop().await;
@@ -74,7 +74,7 @@ async fn an_obelisk_with_old_tokens_does_not_start() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_new_arena_continues_after_all_allocated_values() {
     let mut fixture = Fixture::new(4);
     let running = fixture.start().await;
@@ -90,7 +90,7 @@ async fn a_new_arena_continues_after_all_allocated_values() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_obelisk_that_lost_its_group_does_not_start_as_a_new_one() {
     let mut fixture = Fixture::new(6);
     let running = fixture.start().await;
@@ -105,7 +105,7 @@ async fn an_obelisk_that_lost_its_group_does_not_start_as_a_new_one() {
 }
 
 /// A power cut early in the first start does not count as lost data.
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_interrupted_first_start_can_be_repeated() {
     let mut fixture = Fixture::new(7);
     for seed in 0..40 {
@@ -113,7 +113,7 @@ async fn an_interrupted_first_start_can_be_repeated() {
         if let Ok(running) = fixture.start_without_joining().await {
             let off = async {
                 while !fixture.disk.is_off() {
-                    tokio::task::yield_now().await;
+                    tokio::time::sleep(std::time::Duration::from_millis(1)).await;
                 }
             };
             tokio::select! {

@@ -57,7 +57,7 @@ impl ThreeObelisks {
                         return place;
                     }
                 }
-                tokio::task::yield_now().await;
+                tokio::time::sleep(Duration::from_millis(1)).await;
             }
         });
         found.await.expect("there is a leader in time")
@@ -94,7 +94,7 @@ async fn obelisks(pharaoh: &Pharaoh, request: ObeliskRequest) -> Vec<ObeliskView
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn three_obelisks_found_a_cluster_and_survive_their_leader() {
     let mut three = ThreeObelisks::start().await;
     let cluster = three.at(0).membership().cluster;
@@ -127,7 +127,7 @@ async fn three_obelisks_found_a_cluster_and_survive_their_leader() {
     three.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_leader_that_is_cut_off_issues_nothing() {
     let three = ThreeObelisks::start().await;
     let leader = three.leader().await;
@@ -150,7 +150,7 @@ async fn a_leader_that_is_cut_off_issues_nothing() {
     three.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_change_during_an_election_is_made_once() {
     let three = ThreeObelisks::start().await;
     let pyramid = ObeliskRequest::StartNode(node_start("p1", 11, &[], 100));
@@ -169,7 +169,7 @@ async fn a_change_during_an_election_is_made_once() {
     three.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_obelisk_is_added_and_a_lost_one_is_replaced() {
     let mut three = ThreeObelisks::start().await;
     let mut fourth =
@@ -208,13 +208,13 @@ async fn wait_for_rollback_report(running: &RunningObelisk) {
             if membership.last_error.is_some_and(|error| error.contains("old state")) {
                 return;
             }
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
     told.await.expect("the others report the rollback");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_obelisk_with_an_old_disk_does_not_vote() {
     let mut three = ThreeObelisks::start().await;
     let follower = (three.leader().await + 1) % 3;
@@ -241,7 +241,7 @@ async fn an_obelisk_with_an_old_disk_does_not_vote() {
 
 /// Only one Obelisk knows what the rolled-back one has lost, and it is down when that one starts.
 /// The third Obelisk knows nothing of it, and must not lead without the committed entries.
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_rolled_back_obelisk_remembers_what_others_reported() {
     let mut three = ThreeObelisks::start().await;
     let knows = three.leader().await;

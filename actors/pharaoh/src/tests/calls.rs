@@ -15,7 +15,7 @@ fn client(fixture: &Fixture) -> Pharaoh {
     })
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn calls_survive_a_short_restart() {
     let fixture = Fixture::new(1);
     let pharaoh = client(&fixture);
@@ -25,13 +25,13 @@ async fn calls_survive_a_short_restart() {
         async move { pharaoh.call(ObeliskRequest::Status, CALL_TIMEOUT).await }
     });
     while fixture.obelisk.request_count() == 0 {
-        tokio::task::yield_now().await;
+        tokio::time::sleep(std::time::Duration::from_millis(1)).await;
     }
     fixture.obelisk.set_behaviour(SimBehaviour::Healthy);
     asking.await.unwrap().unwrap();
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn joining_is_repeated_until_a_response_arrives() {
     let fixture = Fixture::new(1);
     let pharaoh = client(&fixture);
@@ -41,7 +41,7 @@ async fn joining_is_repeated_until_a_response_arrives() {
         async move { pharaoh.join(node_start(STORE, "one", &[], 1)).await }
     });
     while fixture.obelisk.directory().nodes().count() == 0 {
-        tokio::task::yield_now().await;
+        tokio::time::sleep(std::time::Duration::from_millis(1)).await;
     }
     fixture.obelisk.set_behaviour(SimBehaviour::Healthy);
     let membership = joining.await.unwrap().unwrap();

@@ -20,7 +20,7 @@ fn is_stopped(node: &Node) -> bool {
     node.pharaoh.state().last_error.is_some_and(|error| error.code == ErrorCode::NodeCopied)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn one_of_two_copies_stops_issuing() {
     let fixture = Fixture::new(1);
     let [first, second] = copies(&fixture).await;
@@ -54,7 +54,7 @@ async fn one_of_two_copies_stops_issuing() {
     good.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn renewals_survive_lost_responses_and_a_killed_actor() {
     let fixture = Fixture::new(2);
     let node = fixture.node().await;

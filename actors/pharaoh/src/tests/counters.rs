@@ -17,7 +17,7 @@ fn name(text: &str) -> CounterName {
     text.parse().unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn exact_values_are_dense_and_in_order() {
     let fixture = Fixture::new(1);
     let node = joined(&fixture, &[], 1).await;
@@ -41,7 +41,7 @@ async fn exact_values_are_dense_and_in_order() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn leased_values_are_unique_over_crashes_and_lost_responses() {
     let fixture = Fixture::new(2);
     let seen = Arc::new(Mutex::new(BTreeSet::new()));
@@ -84,7 +84,7 @@ async fn leased_values_are_unique_over_crashes_and_lost_responses() {
     assert!(seen.lock().unwrap().len() > 10_000);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn leased_values_need_an_obelisk_only_for_a_new_range() {
     let fixture = Fixture::new(3);
     let node = joined(&fixture, &[], 1).await;
@@ -106,7 +106,7 @@ async fn leased_values_need_an_obelisk_only_for_a_new_range() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn counters_work_after_the_registry_is_killed() {
     let fixture = Fixture::new(4);
     let node = joined(&fixture, &[], 1).await;
@@ -125,7 +125,7 @@ async fn counters_work_after_the_registry_is_killed() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_idle_allocator_stops_and_starts_again() {
     let fixture = Fixture::new(6);
     let node = joined(&fixture, &[], 1).await;
@@ -147,7 +147,7 @@ async fn an_idle_allocator_stops_and_starts_again() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn blocks_producer_ids_and_epoch_labels_are_unique() {
     let fixture = Fixture::new(5);
     let node = joined(&fixture, &[], 1).await;

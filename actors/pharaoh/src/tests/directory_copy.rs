@@ -44,7 +44,7 @@ async fn fixture_with_logs(seed: u64, logs: u32) -> (Fixture, Node) {
     (fixture, node)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_copy_survives_a_crash_without_an_obelisk() {
     let (fixture, node) = fixture_with_logs(1, 700).await;
     assert_eq!(node.pharaoh.hub().state(), DirectoryCopyState::Following);
@@ -64,7 +64,7 @@ async fn the_copy_survives_a_crash_without_an_obelisk() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_copy_that_is_far_behind_installs_a_snapshot() {
     let (fixture, node) = fixture_with_logs(2, 3).await;
     node.stop().await;
@@ -82,7 +82,7 @@ async fn a_copy_that_is_far_behind_installs_a_snapshot() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_snapshot_of_another_cluster_is_refused() {
     let (fixture, node) = fixture_with_logs(4, 3).await;
     let before = index(&node);
@@ -105,7 +105,7 @@ async fn a_snapshot_of_another_cluster_is_refused() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_copy_continues_after_a_full_disk() {
     let (fixture, node) = fixture_with_logs(5, 1).await;
     fixture.disk.set_capacity(fixture.disk.used_bytes());
@@ -126,7 +126,7 @@ async fn the_copy_continues_after_a_full_disk() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_failed_sync_of_the_copy_fails_the_data_directory() {
     let (fixture, node) = fixture_with_logs(6, 1).await;
     fixture.disk.fail_next_sync("directory.redb");
@@ -136,7 +136,7 @@ async fn a_failed_sync_of_the_copy_fails_the_data_directory() {
     node.kill().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn requests_wait_until_the_directory_copy_is_read() {
     let fixture = Fixture::new(2);
     let pharaoh = Pharaoh::new(PharaohOptions {

@@ -35,7 +35,7 @@ async fn issue(lane: &LaneHandle, claims: u32, last: &mut u64) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn ids_increase_over_crashes_clean_stops_and_other_lanes() {
     let fixture = Fixture::new(2);
     let mut last = 0;
@@ -58,7 +58,7 @@ async fn ids_increase_over_crashes_clean_stops_and_other_lanes() {
     assert!(lanes.len() > 1, "after a crash the node gets another lane: {lanes:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn the_first_claim_succeeds_on_a_slow_disk() {
     let fixture = Fixture::new(21);
     let node = joined(&fixture, &[], 1).await;
@@ -69,7 +69,7 @@ async fn the_first_claim_succeeds_on_a_slow_disk() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_node_that_no_obelisk_has_accepted_waits_for_no_lease() {
     let node = Fixture::new(22).node().await;
     let lane = node.pharaoh.lane();
@@ -81,7 +81,7 @@ async fn a_node_that_no_obelisk_has_accepted_waits_for_no_lease() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn two_nodes_never_issue_the_same_id() {
     let fixture = Fixture::new(3);
     let node = joined(&fixture, &[], 1).await;
@@ -101,7 +101,7 @@ async fn two_nodes_never_issue_the_same_id() {
     assert_eq!(held, 0, "both lanes were released");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn ids_stop_when_the_lease_expires_in_an_outage_and_continue_after_it() {
     let fixture = Fixture::new(5);
     fixture.obelisk.set_lease_term_ms(400);
@@ -130,7 +130,7 @@ async fn ids_stop_when_the_lease_expires_in_an_outage_and_continue_after_it() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_lease_is_extended_in_time_also_after_the_actor_was_killed() {
     let fixture = Fixture::new(6);
     // Longer than the lead of the durable bound, at which a restarted actor begins.
@@ -162,7 +162,7 @@ async fn a_lease_is_extended_in_time_also_after_the_actor_was_killed() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_later_start_of_the_node_stops_the_ids_of_this_one() {
     let fixture = Fixture::new(7);
     fixture.obelisk.set_lease_term_ms(400);
@@ -181,7 +181,7 @@ async fn a_later_start_of_the_node_stops_the_ids_of_this_one() {
     second.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_failed_sync_of_the_bound_stops_ids_and_fails_the_data_directory() {
     let fixture = Fixture::new(9);
     let node = joined(&fixture, &[], 1).await;
@@ -197,7 +197,7 @@ async fn a_failed_sync_of_the_bound_stops_ids_and_fails_the_data_directory() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_failure_elsewhere_in_the_data_directory_stops_ids() {
     let fixture = Fixture::new(14);
     let node = joined(&fixture, &[], 1).await;
@@ -214,7 +214,7 @@ async fn a_failure_elsewhere_in_the_data_directory_stops_ids() {
     node.root.kill();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn claims_wait_for_the_time_and_a_far_future_is_rejected() {
     let fixture = Fixture::new(13);
     let node = joined(&fixture, &[], 1).await;
@@ -231,7 +231,7 @@ async fn claims_wait_for_the_time_and_a_far_future_is_rejected() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_later_time_of_another_node_is_confirmed_by_the_obelisks() {
     let fixture = Fixture::new(15);
     let node = joined(&fixture, &[], 1).await;
@@ -247,7 +247,7 @@ async fn a_later_time_of_another_node_is_confirmed_by_the_obelisks() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn after_a_quick_restart_a_large_claim_waits_only_for_a_sync() {
     let fixture = Fixture::new(18);
     let node = joined(&fixture, &[], 1).await;
@@ -265,7 +265,7 @@ async fn after_a_quick_restart_a_large_claim_waits_only_for_a_sync() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn causal_ids_are_later_than_the_given_id() {
     let fixture = Fixture::new(10);
     let node = joined(&fixture, &[], 1).await;
@@ -285,7 +285,7 @@ async fn causal_ids_are_later_than_the_given_id() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn an_idle_lane_writes_nothing() {
     let fixture = Fixture::new(11);
     let node = joined(&fixture, &[], 1).await;

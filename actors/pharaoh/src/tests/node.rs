@@ -109,7 +109,7 @@ impl Node {
             if call_t!(self.root, kill, 5_000).unwrap().is_ok() {
                 return;
             }
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
 
@@ -139,7 +139,7 @@ pub(super) fn node_start(store: StoreId, name: &str, presented: &[u128], next: u
 pub(super) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let waited = tokio::time::timeout(Duration::from_secs(10), async {
         while !holds() {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
     waited.await.unwrap_or_else(|_| panic!("not within 10 s: {what}"));
@@ -148,7 +148,7 @@ pub(super) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
 pub(super) async fn eventually_async(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let waited = tokio::time::timeout(Duration::from_secs(10), async {
         while !holds().await {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
     waited.await.unwrap_or_else(|_| panic!("not within 10 s: {what}"));

@@ -33,7 +33,7 @@ fn asked(obelisks: &[SimObelisk; 3]) -> [u64; 3] {
     [0, 1, 2].map(|place: usize| obelisks[place].request_count())
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn health_checks_reach_obelisks_without_calls() {
     let fixture = Fixture::new(11);
     let obelisks = three(&fixture);
@@ -50,7 +50,7 @@ async fn health_checks_reach_obelisks_without_calls() {
     assert_eq!(up(), [true, false, false]);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn requests_for_the_leader_wait_for_the_next_one() {
     let fixture = Fixture::new(2);
     let obelisks = three(&fixture);
@@ -76,7 +76,7 @@ async fn requests_for_the_leader_wait_for_the_next_one() {
     assert!(error.message.contains("more than half"), "{error}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn only_claims_of_leased_counters_are_repeated_after_a_lost_response() {
     let fixture = Fixture::new(3);
     let obelisks = three(&fixture);
@@ -100,7 +100,7 @@ async fn only_claims_of_leased_counters_are_repeated_after_a_lost_response() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_follower_that_is_behind_redirects_the_node() {
     let fixture = Fixture::new(4);
     let obelisks = three(&fixture);
@@ -140,7 +140,7 @@ fn register_obelisk(fixture: &Fixture, number: u32) -> NodeNumber {
     directory.nodes().find(|node| node.name.0 == name).unwrap().number
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn obelisks_are_discovered_in_the_directory_without_duplicates() {
     let fixture = Fixture::new(5);
     let numbers = [1, 2, 3].map(|number| register_obelisk(&fixture, number));

@@ -18,7 +18,7 @@ fn with_id(mut spec: ChildSpec, id: String) -> ChildSpec {
 const NO_RESTARTS: RestartIntensity =
     RestartIntensity { restarts_max: 0, period: Duration::from_secs(10) };
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn children_are_added_restarted_and_stopped_by_id() {
     let log = EventLog::new();
     let test_tree = TestTree::open(unlimited(SupervisorSpec::dynamic()), &log).await;
@@ -42,7 +42,7 @@ async fn children_are_added_restarted_and_stopped_by_id() {
     assert_eq!(stopped, ["a", "b", "b", "c"]);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_supervisor_that_is_not_dynamic_takes_no_children() {
     let log = EventLog::new();
     let test_tree = TestTree::open(SupervisorSpec::one_for_one(Vec::new()), &log).await;
@@ -51,7 +51,7 @@ async fn a_supervisor_that_is_not_dynamic_takes_no_children() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn an_added_child_that_does_not_start_is_removed() {
     let log = EventLog::new();
     let test_tree = TestTree::open(SupervisorSpec::dynamic().intensity(NO_RESTARTS), &log).await;
@@ -64,7 +64,7 @@ async fn an_added_child_that_does_not_start_is_removed() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn temporary_children_are_removed_after_any_end() {
     let log = EventLog::new();
     let test_tree = TestTree::open(SupervisorSpec::dynamic().intensity(NO_RESTARTS), &log).await;
@@ -79,7 +79,7 @@ async fn temporary_children_are_removed_after_any_end() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_thousand_children_start_and_half_of_them_stop() {
     let log = EventLog::new();
     let test_tree = TestTree::open(SupervisorSpec::dynamic().intensity(NO_RESTARTS), &log).await;
@@ -96,7 +96,7 @@ async fn a_thousand_children_start_and_half_of_them_stop() {
     assert_eq!(log.of("stop").len(), 1000);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_child_that_keeps_failing_is_quarantined() {
     let log = EventLog::new();
     let mut test_tree =

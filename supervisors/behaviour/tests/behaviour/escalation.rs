@@ -21,7 +21,7 @@ async fn fail_repeatedly(log: &EventLog, id: &str, times: usize) {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn too_many_restarts_fail_the_supervisor_and_its_parent_restarts_it() {
     let log = EventLog::new();
     let inner = {
@@ -50,7 +50,7 @@ async fn too_many_restarts_fail_the_supervisor_and_its_parent_restarts_it() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_root_that_gives_up_publishes_the_reason() {
     let log = EventLog::new();
     let children = vec![probe("a", &log), probe("b", &log).backoff(NO_DELAY)];
@@ -71,7 +71,7 @@ async fn a_root_that_gives_up_publishes_the_reason() {
     );
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn requested_restarts_lead_to_no_escalation_and_no_quarantine() {
     let log = EventLog::new();
     let children = [probe("a", &log), probe("b", &log).quarantine_after(2)];
@@ -91,7 +91,7 @@ async fn requested_restarts_lead_to_no_escalation_and_no_quarantine() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn failures_outside_the_period_do_not_count() {
     let log = EventLog::new();
     let spec = SupervisorSpec::one_for_one(vec![probe("a", &log).backoff(NO_DELAY)]);
@@ -104,7 +104,7 @@ async fn failures_outside_the_period_do_not_count() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_failed_restart_is_repeated() {
     let log = EventLog::new();
     let child = ProbeSpec::new("b", &log).may_fail().spec().backoff(NO_DELAY);
@@ -120,7 +120,7 @@ async fn a_failed_restart_is_repeated() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn failed_restarts_count_as_restarts() {
     let log = EventLog::new();
     let child = ProbeSpec::new("a", &log).may_fail().spec().backoff(NO_DELAY);
@@ -134,7 +134,7 @@ async fn failed_restarts_count_as_restarts() {
     assert_eq!(log.of("refuse").len(), 2, "one crash and two attempts are three failures");
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_supervisor_restarts_other_children_during_a_restart_delay() {
     let log = EventLog::new();
     let never = Backoff { first: Duration::from_secs(3600), max: Duration::from_secs(3600) };

@@ -8,7 +8,7 @@ use ractor::call_t;
 use crate::probe::{EventLog, ProbeMessage, probe};
 use crate::test_tree::{DEADLINE, TestTree, generations};
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_snapshot_describes_the_whole_tree() {
     let log = EventLog::new();
     let mut b = probe("b", &log);
@@ -37,7 +37,7 @@ async fn a_snapshot_describes_the_whole_tree() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_busy_actor_is_described_from_its_vitals() {
     let log = EventLog::new();
     let children = ["a", "b", "c"].map(|id| probe(id, &log).shutdown_timeout(Duration::ZERO));
@@ -56,7 +56,7 @@ async fn a_busy_actor_is_described_from_its_vitals() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn killing_reports_unknown_paths() {
     let log = EventLog::new();
     let test_tree =

@@ -35,23 +35,23 @@ async fn check(make_spec: MakeSpec, expect: &[&str], stops: &[&str], starts: &[&
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn one_for_one_restarts_the_failed_child_alone() {
     check(SupervisorSpec::one_for_one, &["root/c"], &[], &["c"]).await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn rest_for_one_restarts_the_failed_child_and_later_ones() {
     check(SupervisorSpec::rest_for_one, &["root/c", "root/d"], &["d"], &["c", "d"]).await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn one_for_all_restarts_all_children() {
     let all = ["root/a", "root/b", "root/c", "root/d"];
     check(SupervisorSpec::one_for_all, &all, &["d", "b", "a"], &["a", "b", "c", "d"]).await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_transient_child_is_restarted_only_after_a_failure() {
     let log = EventLog::new();
     let child = probe("a", &log).backoff(NO_DELAY).restart(Restart::Transient);
@@ -65,7 +65,7 @@ async fn a_transient_child_is_restarted_only_after_a_failure() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_temporary_child_is_never_restarted() {
     let log = EventLog::new();
     let child = probe("a", &log).backoff(NO_DELAY).restart(Restart::Temporary);
@@ -76,7 +76,7 @@ async fn a_temporary_child_is_never_restarted() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_restart_is_reported_step_by_step() {
     let log = EventLog::new();
     let child = probe("a", &log).backoff(NO_DELAY);

@@ -12,7 +12,7 @@ use crate::test_tree::{DEADLINE, NO_DELAY, TestTree, unlimited};
 const SLOW_DROP: Duration = Duration::from_millis(3);
 
 /// The supervision event of a failure often comes before the state is dropped.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_child_is_restarted_after_its_state_is_dropped() {
     let log = EventLog::new();
     let child = ProbeSpec::new("a", &log).drop_time(SLOW_DROP).spec().backoff(NO_DELAY);
@@ -32,7 +32,7 @@ async fn a_child_is_restarted_after_its_state_is_dropped() {
 }
 
 /// The supervision event of an actor that ended normally contains its state.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 4)]
 async fn siblings_are_restarted_after_their_states_are_dropped() {
     let log = EventLog::new();
     let slow = |id| ProbeSpec::new(id, &log).drop_time(SLOW_DROP).spec().backoff(NO_DELAY);
@@ -64,13 +64,13 @@ async fn check_order(stop: impl AsyncFnOnce(&TestTree)) {
     assert_eq!(gone, 4, "every state was dropped before the root ended");
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn shutdown_stops_children_in_reverse_order() {
     check_order(async |test_tree| test_tree.tree.shutdown(Duration::from_secs(20)).await.unwrap())
         .await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_shutdown_message_is_answered_when_all_children_are_gone() {
     check_order(async |test_tree| {
         call_t!(test_tree.root(), SupervisorMessage::Shutdown, 20_000).unwrap();
@@ -79,13 +79,13 @@ async fn a_shutdown_message_is_answered_when_all_children_are_gone() {
     .await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn ractors_own_stop_stops_children_in_reverse_order() {
     check_order(async |test_tree| test_tree.root().stop(None)).await;
 }
 
 /// ractor frees the name of an actor before `post_stop` has run.
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_child_is_not_restarted_while_its_post_stop_runs() {
     let log = EventLog::new();
     let probe_spec = ProbeSpec::new("a", &log).waits_to_stop().named("probe-name");
@@ -130,7 +130,7 @@ fn stop_in_background(test_tree: &TestTree, id: &str) -> tokio::task::JoinHandle
 }
 
 /// When a supervisor is killed, its children may exist a little longer.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_killed_supervisor_is_restarted_after_its_children_are_gone() {
     let log = EventLog::new();
     let slow = |id| ProbeSpec::new(id, &log).drop_time(SLOW_DROP).spec();

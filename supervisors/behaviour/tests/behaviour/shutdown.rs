@@ -9,7 +9,7 @@ use crate::test_tree::{DEADLINE, TestTree};
 
 const SHORT: Duration = Duration::from_millis(50);
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_child_that_does_not_stop_is_killed_after_its_timeout() {
     let log = EventLog::new();
     let children =
@@ -25,7 +25,7 @@ async fn a_child_that_does_not_stop_is_killed_after_its_timeout() {
     assert_eq!(killed.reason.as_deref(), Some("killed"));
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_nested_supervisor_waits_for_its_children() {
     let log = EventLog::new();
     let slow = ProbeSpec::new("b", &log).waits_to_stop().spec().shutdown_timeout(DEADLINE);
@@ -45,7 +45,7 @@ async fn a_nested_supervisor_waits_for_its_children() {
     assert_eq!(log.of("stop"), ["b", "a"]);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_tree_that_exceeds_the_timeout_is_killed() {
     let log = EventLog::new();
     let slow = ProbeSpec::new("a", &log).waits_to_stop().spec().shutdown_timeout(DEADLINE);
@@ -56,7 +56,7 @@ async fn a_tree_that_exceeds_the_timeout_is_killed() {
     assert!(log.of("stop").is_empty());
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn post_stop_may_wait_until_the_state_of_a_later_child_is_dropped() {
     // The gate opens only when the state of `b` is dropped. The supervision event of a child
     // that ended normally contains its state.

@@ -27,7 +27,7 @@ fn seeker(id: &'static str, log: &EventLog, sought: &'static [&'static str]) -> 
     })
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_child_finds_actors_that_started_before_it() {
     let log = EventLog::new();
     let store = {
@@ -60,7 +60,7 @@ async fn a_child_finds_actors_that_started_before_it() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_sibling_supervisor_takes_children() {
     let log = EventLog::new();
     let seen = log.clone();
@@ -80,7 +80,7 @@ async fn a_sibling_supervisor_takes_children() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn later_siblings_find_the_new_run_after_a_restart() {
     let log = EventLog::new();
     let children = vec![probe("a", &log).backoff(NO_DELAY), seeker("s", &log, &["a"])];

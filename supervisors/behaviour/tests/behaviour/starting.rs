@@ -18,7 +18,7 @@ async fn start_fails(spec: SupervisorSpec) -> String {
     started.expect_err("it does not start").to_string()
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn when_a_first_start_fails_the_earlier_children_are_stopped() {
     let log = EventLog::new();
     log.failures.store(1, Ordering::SeqCst);
@@ -41,7 +41,7 @@ async fn when_a_first_start_fails_the_earlier_children_are_stopped() {
     log.until("gone b", 1).await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_failed_first_start_also_ends_the_earlier_tasks() {
     let log = EventLog::new();
     log.failures.store(1, Ordering::SeqCst);
@@ -53,7 +53,7 @@ async fn a_failed_first_start_also_ends_the_earlier_tasks() {
 }
 
 /// More threads than processors make it likely that a thread is interrupted between two steps.
-#[tokio::test(flavor = "multi_thread", worker_threads = 16)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 16)]
 async fn a_task_that_ends_at_once_has_not_failed() {
     for _ in 0..300 {
         let task = |number: u32| {
@@ -74,7 +74,7 @@ async fn a_task_that_ends_at_once_has_not_failed() {
     }
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_panic_in_a_start_function_is_reported() {
     let child = ChildSpec::new("a", "test", |_: ChildContext| async {
         panic!("no luck");
@@ -85,7 +85,7 @@ async fn a_panic_in_a_start_function_is_reported() {
     assert!(error.contains("root/a did not start: panicked: no luck"), "{error}");
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn two_siblings_cannot_have_the_same_id() {
     let log = EventLog::new();
     let children = vec![probe("a", &log), probe("a", &log)];
@@ -94,7 +94,7 @@ async fn two_siblings_cannot_have_the_same_id() {
     assert_eq!(log.of("stop"), ["a"]);
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_child_is_told_its_path_and_generation() {
     let log = EventLog::new();
     let seen = log.clone();
@@ -113,7 +113,7 @@ async fn a_child_is_told_its_path_and_generation() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_child_that_is_not_linked_is_linked_by_the_supervisor() {
     let log = EventLog::new();
     let seen = log.clone();
@@ -130,7 +130,7 @@ async fn a_child_that_is_not_linked_is_linked_by_the_supervisor() {
     test_tree.close().await;
 }
 
-#[tokio::test]
+#[pyralog_scheduler::test]
 async fn a_task_is_restarted_when_it_returns_an_error_or_panics() {
     let log = EventLog::new();
     let seen = log.clone();
@@ -155,7 +155,7 @@ async fn a_task_is_restarted_when_it_returns_an_error_or_panics() {
     test_tree.close().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[pyralog_scheduler::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_future_of_a_task_is_dropped_before_the_next_run() {
     struct Running(Arc<AtomicBool>);
 
