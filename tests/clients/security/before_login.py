@@ -1,4 +1,4 @@
-"""What a client without a login can make a node do."""
+"""Clients without a login take little memory of a node, and their mutated requests do not end it."""
 
 import random
 import socket
@@ -6,13 +6,12 @@ import ssl
 import struct
 import time
 from contextlib import suppress
-from http.client import HTTPConnection
 
-from scenario.checks import equal, eventually
+from scenario.checks import eventually
 from scenario.site import Site
 
 from .cluster import Cluster, basic
-from .wire import Codec, KafkaConnection, plain_login, produce_fields
+from .wire import KafkaConnection, plain_login
 
 HOST = "10.0.0.1"
 PORTS = (9092, 8080, 9093)
@@ -27,14 +26,6 @@ def limits_hold(site: Site) -> None:
     cluster.run("log", "create", "orders")
     cluster.add_user("shop", "--produce --log orders")
     node = cluster.pyramids[0]
-    check_plaintext(cluster)
-    produce = Codec("Produce", 8).request(produce_fields("orders", b"x"))
-    for before in (b"", plain_login("shop", "wrong password")):
-        connection = KafkaConnection(HOST, cluster.tls())
-        connection.socket.sendall(before + produce)
-        wait_for_end(connection.socket)
-    equal(cluster.sql("SELECT count(*) FROM orders"), ["0"])
-
     memory = node.memory_bytes()
     waiting = [socket.create_connection((HOST, port), CLOSED_WITHIN_S) for port in PORTS * 20]
     for stream in waiting[::2]:
@@ -54,24 +45,6 @@ def limits_hold(site: Site) -> None:
         lambda: cluster.open(basic("shop"), "GET", "/v1/logs/orders").status,
         (200).__eq__,
         "a login",
-    )
-
-
-def check_plaintext(cluster: Cluster) -> None:
-    for path, status, text in [
-        ("/readyz", 200, b"ready"),
-        ("/v1/logs", 403, b"tls-required"),
-        ("/metrics", 403, b"tls-required"),
-    ]:
-        connection = HTTPConnection(HOST, 8080, timeout=CLOSED_WITHIN_S)
-        connection.request("GET", path, headers={"Authorization": basic("shop")})
-        response = connection.getresponse()
-        assert response.status == status and text in response.read(), path
-    assert cluster.kcat({"bootstrap.servers": cluster.bootstrap}, "-L", "-m1").returncode
-    eventually(
-        cluster.pyramids[0].log.read_text,
-        lambda log: "security.protocol=SASL_SSL" in log,
-        "the advice",
     )
 
 

@@ -1,6 +1,5 @@
 """A running cluster becomes secure, and gets a new cookie, while a producer writes."""
 
-import os
 import threading
 import time
 from collections.abc import Iterator
@@ -79,18 +78,10 @@ def restart(node: HostNode, load: Load, kills: bool = False) -> None:
 
 
 def migration_loses_nothing(site: Site) -> None:
-    migrate(site, site.binary)
-
-
-def migration_from_the_last_release(site: Site) -> None:
-    migrate(site, str(Path(os.environ["CARGO_TARGET_DIR"]) / "pyralog-a60f48ca"))
-
-
-def migrate(site: Site, first_binary: str) -> None:
     """The steps of "From --insecure without downtime" in docs/security.md."""
     cluster = Cluster(site, 3)
     for node in cluster.nodes:
-        node.binary, node.settings["insecure"] = first_binary, "true"
+        node.settings["insecure"] = "true"
     cluster.start_nodes()
     create = [
         "log",
@@ -102,9 +93,6 @@ def migrate(site: Site, first_binary: str) -> None:
     ]
     eventually(lambda: cluster.try_run(*create), lambda ended: ended.returncode == 0, "the log")
     with writing(cluster, {"bootstrap.servers": cluster.bootstrap}, "readable") as load:
-        for node in cluster.nodes if first_binary != site.binary else []:
-            node.binary = site.binary
-            restart(node, load)
         assert all("without encryption" in node.log.read_text() for node in cluster.nodes)
         assert "unauthenticated" in cluster.try_run("user", "create", "early", PLAIN_SERVER).stderr
         cluster.login()

@@ -155,12 +155,6 @@ class Cluster:
         """The rows as CSV."""
         return self.run("sql", "-o", "csv", query).splitlines()[1:]
 
-    def audit(self, query: str) -> list[str]:
-        """Like `sql`, but without rows until a node has created `__audit` for its first events."""
-        if "there is no log '__audit'" in self.try_run("sql", query).stderr:
-            return []
-        return self.sql(query)
-
     def tls(self, certificate: Sequence[str] = ()) -> ssl.SSLContext:
         context = ssl.create_default_context(cafile=self.ca_file)
         if certificate:

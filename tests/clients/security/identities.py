@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa, utils
+from cryptography.hazmat.primitives.asymmetric import padding, rsa
 
 
 def certificate(
@@ -34,49 +34,23 @@ class OpenIdProvider:
     """Writes its public keys to `jwks.json`."""
 
     def __init__(self) -> None:
-        self.rsa, self.ec = (
-            rsa.generate_private_key(65537, 2048),
-            ec.generate_private_key(ec.SECP256R1()),
-        )
-        modulus, point = (
-            self.rsa.public_key().public_numbers().n,
-            self.ec.public_key().public_numbers(),
-        )
-        keys = [
-            {"kty": "RSA", "n": encode(modulus.to_bytes(256)), "e": "AQAB"},
-            {
-                "kty": "EC",
-                "crv": "P-256",
-                "x": encode(point.x.to_bytes(32)),
-                "y": encode(point.y.to_bytes(32)),
-            },
-        ]
-        Path("jwks.json").write_text(json.dumps({"keys": keys}))
+        self.rsa = rsa.generate_private_key(65537, 2048)
+        modulus = self.rsa.public_key().public_numbers().n
+        key = {"kty": "RSA", "n": encode(modulus.to_bytes(256)), "e": "AQAB"}
+        Path("jwks.json").write_text(json.dumps({"keys": [key]}))
         self.settings = {
             "oidc_jwks_file": "jwks.json",
             "oidc_issuer": "issuer",
             "oidc_audience": "pyralog",
         }
 
-    def jwt(self, algorithm: str = "RS256", **changes: object) -> str:
+    def jwt(self) -> str:
         claims = {
             "iss": "issuer",
             "aud": ["pyralog"],
             "sub": "robot",
             "exp": int(time.time()) + 600,
-            **changes,
         }
-        signed = ".".join(
-            encode(json.dumps(part).encode()) for part in ({"alg": algorithm}, claims)
-        )
-        if algorithm == "ES256":
-            pair = utils.decode_dss_signature(
-                self.ec.sign(signed.encode(), ec.ECDSA(hashes.SHA256()))
-            )
-            signature = b"".join(number.to_bytes(32) for number in pair)
-        else:
-            digest = hashes.SHA512() if algorithm == "RS512" else hashes.SHA256()
-            pss = padding.PSS(padding.MGF1(digest), digest.digest_size)
-            scheme = pss if algorithm == "PS256" else padding.PKCS1v15()
-            signature = self.rsa.sign(signed.encode(), scheme, digest)
-        return f"{signed}.{'' if algorithm == 'none' else encode(signature)}"
+        signed = ".".join(encode(json.dumps(part).encode()) for part in ({"alg": "RS256"}, claims))
+        signature = self.rsa.sign(signed.encode(), padding.PKCS1v15(), hashes.SHA256())
+        return f"{signed}.{encode(signature)}"

@@ -14,7 +14,6 @@ import kafka
 from nodes import TIMEOUT_S
 
 from .cluster import PASSWORD
-from .group_schemas import GROUP_SCHEMAS
 
 SCHEMAS = Path(kafka.__file__).parent / "protocol/schemas/resources"
 NUMBERS = {
@@ -31,15 +30,7 @@ Fields = dict[str, Any]
 
 @cache
 def schema(name: str) -> Any:
-    if name in GROUP_SCHEMAS:
-        return GROUP_SCHEMAS[name]
     return json.loads(re.sub(r"(?m)^\s*//.*$", "", (SCHEMAS / f"{name}.json").read_text()))
-
-
-def api_names() -> dict[int, str]:
-    messages = [*GROUP_SCHEMAS, *(file.stem for file in SCHEMAS.glob("*.json"))]
-    names = [name.removesuffix("Request") for name in messages if name.endswith("Request")]
-    return {schema(f"{name}Request")["apiKey"]: name for name in names}
 
 
 def is_in(version: int, versions: str) -> bool:
@@ -209,10 +200,9 @@ class KafkaConnection:
         return codec.response(self.receive())
 
 
-def record_batch(value: bytes, transaction: tuple[int, int, int] | None = None) -> bytes:
-    """`transaction` has the producer id, the epoch and the sequence number."""
+def record_batch(value: bytes) -> bytes:
     builder = kafka.record.default_records.DefaultRecordBatchBuilder(
-        2, 0, bool(transaction), *(transaction or (-1, -1, -1)), 1 << 20
+        2, 0, False, -1, -1, -1, 1 << 20
     )
     builder.append(0, None, b"key", value, [])
     return bytes(builder.build())
@@ -225,15 +215,4 @@ def produce_fields(log: str, value: bytes) -> Fields:
         "Acks": -1,
         "TimeoutMs": 10_000,
         "Records": record_batch(value),
-    }
-
-
-def fetch_fields(log: str, offset: int = 0, wait_ms: int = 0) -> Fields:
-    limits = {"MaxBytes": 32 << 20, "PartitionMaxBytes": 32 << 20, "MinBytes": 1}
-    return {
-        "topicName": log,
-        "ReplicaId": -1,
-        "FetchOffset": offset,
-        "MaxWaitMs": wait_ms,
-        **limits,
     }

@@ -1,0 +1,35 @@
+//! What clients see while a cluster gets a new cookie, or drops `--insecure`.
+
+use super::{NODE, ShortRequests, assert_contains};
+use pyralog_simulated::*;
+
+#[test]
+fn a_token_ends_with_the_third_step_of_a_rotation() {
+    simulate(|| {
+        let cluster = Cluster::plan().secure().start();
+        let shop = cluster.add_user("shop", "");
+        let old = cluster.as_token(&shop.token());
+        for status in [200, 200, 401] {
+            cluster.shell(&format!("cookie rotate {}/cookie", cluster.folder().display()));
+            advance(11 * SECOND);
+            cluster
+                .shell(&format!("client-config shop --write-ca={}", cluster.ca_file().display()));
+            assert_eq!([&old, &shop].map(|client| client.status_of("/v1/login")), [status, 200]);
+        }
+    });
+}
+
+#[test]
+fn an_insecure_node_shows_who_has_no_login() {
+    simulate(|| {
+        let cluster = Cluster::plan().argument("--insecure").start();
+        let (admin, remote) = (cluster.as_admin(), cluster.with_address("10.0.0.7"));
+        cluster.log("orders").create(&[]);
+        assert_contains(cluster.refused(&["user", "create", "early"]), "unauthenticated");
+        let shop = admin.add_user("shop", "--produce --log orders");
+        assert_eq!([remote.produce("orders", ["a"]), shop.produce("orders", ["b"])], [0, 1]);
+        assert_eq!(shop.text_at(NODE, "GET", "/v1/status", serde_json::Value::Null).0, 403);
+        let query = "SELECT DISTINCT principal FROM __audit WHERE operation = 'write' ORDER BY 1";
+        admin.wait_audit(query, |rows| rows == ["User:ANONYMOUS", "User:shop"]);
+    });
+}
