@@ -2,7 +2,7 @@
 
 use super::checks::assert_contains;
 use super::objects::{fail_writes, file_name, names_in, snapshot};
-use super::{StartConnected, back_up, deploy, replace, with_bucket};
+use super::{back_up, deploy, replace, with_bucket};
 use pyralog_simulated::*;
 use pyralog_tests::binary::RunningCommand;
 use pyralog_tests::http;
@@ -80,7 +80,7 @@ fn restore_with_kills(new: &Cluster, old_id: &str, object: &str) {
 #[test]
 fn a_new_cluster_continues_the_work_of_a_lost_one() {
     simulate(|| {
-        let old = with_bucket().pyramids(3).start_connected();
+        let old = with_bucket().pyramids(3).start();
         let bucket = old.bucket();
         let mut rides = KnownLog::create(&old, "rides", TIERED);
         let mut orders = KnownLog::create(&old, "orders", BACKED_UP);
@@ -103,7 +103,7 @@ fn a_new_cluster_continues_the_work_of_a_lost_one() {
         commit_past_the_backup(&orders, "ahead");
         let last_object = names_in(&orders, "objects/").pop().unwrap();
 
-        let new = replace(&old).pyramids(3).start_connected();
+        let new = replace(&old).pyramids(3).start();
         let backup = snapshot(&bucket, &old.prefix());
         assert_contains(&new.run(&["backup", "list"]), old.id());
         restore_with_kills(&new, old.id(), &last_object);

@@ -1,6 +1,6 @@
 //! Leaders that are killed or paused in the middle of an upload, a commit or a sweep.
 
-use super::{StartConnected, with_bucket};
+use super::with_bucket;
 use pyralog_simulated::*;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 const ROUND_RECORDS: i64 = 80;
 
 fn replicated_cold_log() -> KnownLog {
-    let cluster = with_bucket().pyramids(3).set("tier_delete_delay", "2s").start_connected();
+    let cluster = with_bucket().pyramids(3).set("tier_delete_delay", "2s").start();
     let mut log = KnownLog::create(&cluster, "rides", TIERED);
     for _ in 0..3 {
         log.write(ROUND_RECORDS);

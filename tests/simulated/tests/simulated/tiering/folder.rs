@@ -1,6 +1,6 @@
 //! A folder as the bucket.
 
-use super::{StartConnected, back_up, cold_log};
+use super::{back_up, cold_log};
 use pyralog_simulated::*;
 
 #[test]
@@ -8,7 +8,7 @@ fn a_log_is_tiered_restored_and_swept_in_a_folder() {
     simulate(|| {
         let store = new_folder("store");
         let plan = Cluster::plan().set("tier_url", format!("file://{}", store.display()));
-        let cluster = plan.set("tier_interval", "200ms").start_connected();
+        let cluster = plan.set("tier_interval", "200ms").start();
         let log = cold_log(&cluster);
         cluster.restart();
         log.check();
@@ -25,9 +25,7 @@ fn a_log_is_tiered_restored_and_swept_in_a_folder() {
         back_up(&cluster);
 
         cluster.destroy();
-        let new = Cluster::plan()
-            .set("tier_url", format!("file://{}", store.display()))
-            .start_connected();
+        let new = Cluster::plan().set("tier_url", format!("file://{}", store.display())).start();
         new.run(&["restore", "--from", cluster.id()]);
         log.expect_as(&new, &log.name).check();
     });

@@ -2,7 +2,7 @@
 
 use super::checks::check_kept;
 use super::objects::fail_writes;
-use super::{StartConnected, back_up, next_second, with_bucket, with_manual_uploads};
+use super::{back_up, next_second, with_bucket, with_manual_uploads};
 use pyralog_simulated::*;
 use pyralog_tests::batch::PlainRecord;
 
@@ -11,7 +11,7 @@ use pyralog_tests::batch::PlainRecord;
 #[test]
 fn a_log_is_restored_until_a_time() {
     simulate(|| {
-        let cluster = with_manual_uploads().start_connected();
+        let cluster = with_manual_uploads().start();
         for (name, settings) in [("tiered", TIERED), ("plain", BACKED_UP)] {
             let mut log = KnownLog::create(&cluster, name, settings);
             log.age_ms = 3_600_000;
@@ -48,7 +48,7 @@ fn a_log_is_restored_until_a_time() {
 #[test]
 fn a_restore_brings_back_no_deleted_key() {
     simulate(|| {
-        let cluster = with_bucket().pyramids(3).start_connected();
+        let cluster = with_bucket().pyramids(3).start();
         let compacted = [
             ("cleanup.policy", "compact"),
             ("delete.retention.ms", "3000"),
@@ -88,7 +88,7 @@ fn a_restore_brings_back_no_deleted_key() {
 #[test]
 fn a_reused_name_keeps_its_epochs() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let restore_as = |log: &KnownLog, name| {
             back_up(&cluster);
             let mut restored = log.restore_as(name, &[]);
@@ -110,7 +110,7 @@ fn a_reused_name_keeps_its_epochs() {
 #[test]
 fn a_restore_finds_a_log_whose_name_was_reused_during_an_outage() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         KnownLog::create(&cluster, "rides", BACKED_UP).write(10);
         back_up(&cluster);
         fail_writes(&cluster.bucket(), "", BucketFault::Down);

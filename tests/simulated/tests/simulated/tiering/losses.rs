@@ -3,7 +3,7 @@
 use super::checks::assert_contains;
 use super::objects::snapshot;
 use super::shop::Shop;
-use super::{StartConnected, back_up, deploy, replace, with_bucket};
+use super::{back_up, deploy, replace, with_bucket};
 use pyralog_simulated::*;
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ impl OlderBackup {
 
     fn restore(self) -> Cluster {
         back_up(&self.old);
-        let new = replace(&self.old).start_connected();
+        let new = replace(&self.old).start();
         new.bucket().remove(&self.prefix);
         new.bucket().objects().extend(self.objects);
         new.run(&["restore", "--from", self.old.id(), "--newest"]);
@@ -34,7 +34,7 @@ impl OlderBackup {
 #[test]
 fn a_new_record_at_a_lost_offset_gets_its_own_call() {
     simulate(|| {
-        let shop = Shop::open(&with_bucket().start_connected(), BACKED_UP);
+        let shop = Shop::open(&with_bucket().start(), BACKED_UP);
         shop.pay("a");
         shop.expect("a1");
         let older = OlderBackup::of(&shop.payments);
@@ -51,7 +51,7 @@ fn a_new_record_at_a_lost_offset_gets_its_own_call() {
 #[test]
 fn a_surviving_record_keeps_its_call() {
     simulate(|| {
-        let shop = Shop::open(&with_bucket().start_connected(), BACKED_UP);
+        let shop = Shop::open(&with_bucket().start(), BACKED_UP);
         shop.stop_at("a");
 
         let shop = Shop::of(&OlderBackup::of(&shop.payments).restore());
@@ -68,7 +68,7 @@ fn a_loss_is_found_among_cold_records() {
             let copies = || cluster.sql("SELECT count(*) FROM copies");
             eventually("the copies", copies, |rows| *rows == [count]);
         };
-        let old = with_bucket().start_connected();
+        let old = with_bucket().start();
         let mut log = KnownLog::create(&old, "rides", TIERED);
         old.log("copies").create(BACKED_UP);
         let body = "(append-record :copies {:value (:key record)})";

@@ -4,9 +4,7 @@ use super::checks::{
     assert_contains, check_gap, check_local_work, check_recovery, failed_verification, read_error,
 };
 use super::objects::{base_offset, damage, fail_writes, names_in, object_at, rewrite, snapshot};
-use super::{
-    StartConnected, back_up, cold_log, cut_backup, next_second, with_bucket, with_manual_uploads,
-};
+use super::{back_up, cold_log, cut_backup, next_second, with_bucket, with_manual_uploads};
 use pyralog_simulated::*;
 use pyralog_tests::binary::RunningCommand;
 
@@ -32,12 +30,12 @@ fn upload(log: &mut KnownLog, uploads: usize, records: i64) {
 /// A tiered log that keeps all records on the disk too.
 fn log_with_local_records() -> KnownLog {
     let settings = [TIERED, &[("local.retention.bytes", "-1")]].concat();
-    KnownLog::create(&with_manual_uploads().start_connected(), "rides", &settings)
+    KnownLog::create(&with_manual_uploads().start(), "rides", &settings)
 }
 
 /// A tiered log with four uploads of 100 records. The first two are only in the bucket.
 fn log_with_four_uploads() -> KnownLog {
-    let mut log = KnownLog::create(&with_manual_uploads().start_connected(), "rides", TIERED);
+    let mut log = KnownLog::create(&with_manual_uploads().start(), "rides", TIERED);
     upload(&mut log, 4, 100);
     log.wait_cold();
     log
@@ -47,7 +45,7 @@ fn log_with_four_uploads() -> KnownLog {
 #[test]
 fn a_missing_folder_is_no_empty_partition() {
     simulate(|| {
-        let cluster = with_bucket().pyramids(3).start_connected();
+        let cluster = with_bucket().pyramids(3).start();
         let (bucket, mut log) = (cluster.bucket(), cold_log(&cluster));
         back_up(&cluster);
         let (folder, killed) = (bucket.remove(&log.prefix()), log.leader());
@@ -76,7 +74,7 @@ fn a_missing_folder_is_no_empty_partition() {
 #[test]
 fn a_bucket_from_before_the_tiering_fails_cold_reads() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let (bucket, mut log) = (cluster.bucket(), KnownLog::create(&cluster, "rides", BACKED_UP));
         log.write(10);
         log.wait_uploaded();
@@ -96,7 +94,7 @@ fn a_bucket_from_before_the_tiering_fails_cold_reads() {
 #[test]
 fn a_cut_finds_all_records_without_their_manifests() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let mut log = cold_log(&cluster);
         log.delete_before(30);
         let spoil = |name: &String| _ = rewrite(&cluster.bucket(), name, |bytes| bytes[0] = b'?');
@@ -160,7 +158,7 @@ fn a_cut_keeps_an_object_that_was_put_back() {
 #[test]
 fn a_leader_and_a_restore_notice_the_loss_of_the_newest_manifests() {
     simulate(|| {
-        let cluster = with_manual_uploads().start_connected();
+        let cluster = with_manual_uploads().start();
         let mut log = KnownLog::create(&cluster, "rides", BACKED_UP);
         upload(&mut log, 4, 10);
         let mut manifests = names_in(&log, "manifests/");
@@ -224,7 +222,7 @@ fn the_disks_keep_the_records_of_a_lost_object_until_a_cut_uploads_them() {
 #[test]
 fn a_cut_fills_no_gap_with_records_that_a_restore_has_left_out() {
     simulate(|| {
-        let cluster = with_manual_uploads().start_connected();
+        let cluster = with_manual_uploads().start();
         let mut source = KnownLog::create(&cluster, "source", TIERED);
         source.write(100);
         let (moment, mut log) = (next_second(&cluster), source.expect_as(&cluster, "rides"));

@@ -1,7 +1,7 @@
 //! Partitions and restores that change their nodes.
 
 use super::checks::assert_contains;
-use super::{StartConnected, of_replicas, with_bucket};
+use super::{of_replicas, with_bucket};
 use pyralog_simulated::*;
 use pyralog_tests::binary::RunningCommand;
 
@@ -9,7 +9,7 @@ use pyralog_tests::binary::RunningCommand;
 #[test]
 fn an_only_replica_moves_without_local_records() {
     simulate(|| {
-        let cluster = with_bucket().pyramids(1).start_connected();
+        let cluster = with_bucket().pyramids(1).start();
         let settings = [TIERED, &[("local.retention.ms", "1")]].concat();
         let mut tiered = KnownLog::create(&cluster, "tiered", &settings);
         let mut emptied = KnownLog::create(&cluster, "emptied", BACKED_UP);
@@ -33,7 +33,7 @@ fn an_only_replica_moves_without_local_records() {
 #[test]
 fn a_restore_goes_on_without_the_node_that_fills_a_partition() {
     simulate(|| {
-        let cluster = with_bucket().pyramids(4).start_connected();
+        let cluster = with_bucket().pyramids(4).start();
         let mut log = KnownLog::create(&cluster, "rides", BACKED_UP);
         log.write(100);
         log.wait_uploaded();

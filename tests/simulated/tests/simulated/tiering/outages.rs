@@ -2,14 +2,14 @@
 
 use super::checks::{assert_contains, check_local_work, check_recovery, read_error};
 use super::objects::{fail_writes, names_in};
-use super::{StartConnected, cold_log, with_bucket};
+use super::{cold_log, with_bucket};
 use pyralog_simulated::*;
 use pyralog_tests::batch::PlainRecord;
 use serde_json::{Value, json};
 use std::thread;
 
 fn check_outage(fault: BucketFault) {
-    let cluster = with_bucket().start_connected();
+    let cluster = with_bucket().start();
     let mut log = cold_log(&cluster);
     cluster.restart();
     log.wait_uploaded();
@@ -55,7 +55,7 @@ fn only_cold_reads_wait_for_a_bucket_that_throttles() {
 #[test]
 fn queries_that_need_no_cold_record_work_without_the_bucket() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let mut log = KnownLog::create(&cluster, "rides", TIERED);
         // A scan divides this many records among its threads.
         log.append(&vec![PlainRecord { timestamp: 1, ..record("k", "v") }; 10_000]);
@@ -83,7 +83,7 @@ fn queries_that_need_no_cold_record_work_without_the_bucket() {
 #[test]
 fn no_node_shows_the_start_of_a_log_whose_new_leader_has_no_bucket() {
     simulate(|| {
-        let cluster = with_bucket().pyramids(2).start_connected();
+        let cluster = with_bucket().pyramids(2).start();
         let mut log = cold_log(&cluster);
         log.delete_before(7);
         cluster.bucket().fail_all(BucketFault::Down);
@@ -111,7 +111,7 @@ fn no_node_shows_the_start_of_a_log_whose_new_leader_has_no_bucket() {
 #[test]
 fn uploads_and_sweeps_outlast_lost_answers() {
     simulate(|| {
-        let cluster = with_bucket().set("tier_delete_delay", "1s").start_connected();
+        let cluster = with_bucket().set("tier_delete_delay", "1s").start();
         let mut log = cold_log(&cluster);
         for (verb, folder) in [("PUT", "objects/"), ("PUT", "manifests/"), ("DELETE", "")] {
             let request = cluster.bucket().hold(verb, &(log.prefix() + folder));
@@ -127,7 +127,7 @@ fn uploads_and_sweeps_outlast_lost_answers() {
 #[test]
 fn records_stay_on_the_disk_until_a_manifest_names_them() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let (bucket, mut log) = (cluster.bucket(), cold_log(&cluster));
         let (manifests, uploaded) = (log.prefix() + "manifests/", log.end());
         let refused = bucket.hold("PUT", &manifests);
@@ -148,7 +148,7 @@ fn records_stay_on_the_disk_until_a_manifest_names_them() {
 #[test]
 fn cold_reads_need_no_writes() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let log = cold_log(&cluster);
         fail_writes(&cluster.bucket(), "", BucketFault::Down);
         cluster.restart();

@@ -2,7 +2,7 @@
 
 use super::checks::{assert_contains, warnings};
 use super::shop::Shop;
-use super::{StartConnected, back_up, next_second, restore_elsewhere, with_bucket};
+use super::{back_up, next_second, restore_elsewhere, with_bucket};
 use pyralog_simulated::*;
 use serde_json::json;
 use std::thread;
@@ -10,7 +10,7 @@ use std::thread;
 #[test]
 fn readers_continue_in_a_restored_log() {
     simulate(|| {
-        let cluster = with_bucket().pyramids(3).start_connected();
+        let cluster = with_bucket().pyramids(3).start();
         let shop = Shop::open(&cluster, TIERED);
         shop.pay("a b");
         shop.expect("a1 b2");
@@ -60,7 +60,7 @@ fn readers_continue_in_a_restored_log() {
 #[test]
 fn an_uncommitted_call_is_not_repeated() {
     simulate(|| {
-        let shop = Shop::open(&with_bucket().start_connected(), BACKED_UP);
+        let shop = Shop::open(&with_bucket().start(), BACKED_UP);
         let fail_and_restore = |payment: &str, flags: &[&str]| {
             shop.stop_at(payment);
             shop.delete();
@@ -78,7 +78,7 @@ fn an_uncommitted_call_is_not_repeated() {
 #[test]
 fn a_restored_cluster_keeps_the_positions_in_a_restored_log() {
     simulate(|| {
-        let old = with_bucket().start_connected();
+        let old = with_bucket().start();
         let shop = Shop::open(&old, BACKED_UP);
         shop.pay("a b");
         shop.expect("a1 b2");
@@ -109,7 +109,7 @@ fn a_restored_cluster_keeps_the_positions_in_a_restored_log() {
 #[test]
 fn the_first_restore_of_a_log_raises_the_feature_level() {
     simulate(|| {
-        let cluster = with_bucket().pyramids(1).set("feature_level_max", 6).start_connected();
+        let cluster = with_bucket().pyramids(1).set("feature_level_max", 6).start();
         let shop = Shop::of(&cluster);
         cluster.log("payments").create(BACKED_UP);
         shop.pay("a b");
@@ -130,7 +130,7 @@ fn the_first_restore_of_a_log_raises_the_feature_level() {
 #[test]
 fn restored_dead_letters_are_replayed_once() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let shop = Shop::open(&cluster, BACKED_UP);
         let skip_and_replay = |payment: &str| {
             shop.deploy_failing(":on-fault :skip");

@@ -5,7 +5,7 @@ use super::checks::{
     assert_contains, check_local_work, check_recovery, failed, failed_verification, read_error,
 };
 use super::objects::{damage, file_name, flip_middle_bit, names_in, rewrite};
-use super::{StartConnected, back_up, cold_log, cut_backup, with_bucket, with_manual_uploads};
+use super::{back_up, cold_log, cut_backup, with_bucket, with_manual_uploads};
 use pyralog_simulated::*;
 
 /// A command that loses data needs `--accept-data-loss`.
@@ -18,7 +18,7 @@ fn check_needs_consent(cluster: &Cluster, words: &[&str]) {
 #[test]
 fn reads_and_verifications_name_a_damaged_object() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let (bucket, mut log) = (cluster.bucket(), cold_log(&cluster));
         let name = names_in(&log, "objects/").remove(0);
         let intact = bucket.objects()[&name].clone();
@@ -47,7 +47,7 @@ fn reads_and_verifications_name_a_damaged_object() {
 #[test]
 fn a_restore_verifies_its_copies() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let log = cold_log(&cluster);
         log.restore_as("intact", &[]);
         for name in names_in(&log, "objects/") {
@@ -62,7 +62,7 @@ fn a_restore_verifies_its_copies() {
 #[test]
 fn a_log_that_is_not_tiered_uploads_everything_again() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let mut log = KnownLog::create(&cluster, "rides", BACKED_UP);
         log.write(100);
         log.wait_uploaded();
@@ -80,7 +80,7 @@ fn a_log_that_is_not_tiered_uploads_everything_again() {
 #[test]
 fn a_verification_repairs_a_backup() {
     simulate(|| {
-        let cluster = with_manual_uploads().start_connected();
+        let cluster = with_manual_uploads().start();
         let mut log = KnownLog::create(&cluster, "rides", BACKED_UP);
         log.write(100);
         back_up(&cluster);
@@ -96,7 +96,7 @@ fn a_verification_repairs_a_backup() {
 #[test]
 fn a_diverged_log_leaves_its_backup_alone_until_a_cut() {
     simulate(|| {
-        let (cluster, node) = (with_bucket().pyramids(1).start_connected(), "pyramid-1");
+        let (cluster, node) = (with_bucket().pyramids(1).start(), "pyramid-1");
         let mut log = cold_log(&cluster);
         let (archive, mut rolled_back) = (take_archive(&cluster, node), log.clone());
         log.write(100);
@@ -123,7 +123,7 @@ fn a_diverged_log_leaves_its_backup_alone_until_a_cut() {
 #[test]
 fn a_reset_fills_a_bucket_that_has_lost_everything() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let mut plain = KnownLog::create(&cluster, "plain", BACKED_UP);
         plain.write(100);
         plain.wait_uploaded();

@@ -3,8 +3,8 @@
 use super::checks::{assert_contains, failed, warnings};
 use super::objects::{fail_writes, names_in, rewrite, wait_for_call};
 use super::{
-    NOT_COPIED, StartConnected, append_over_http, back_up, replace, restore_elsewhere, take_point,
-    with_bucket, with_manual_uploads,
+    NOT_COPIED, append_over_http, back_up, replace, restore_elsewhere, take_point, with_bucket,
+    with_manual_uploads,
 };
 use pyralog_simulated::*;
 use pyralog_tests::batch::PlainRecord;
@@ -17,12 +17,12 @@ const WITHOUT_IDS: Settings<'static> = &[("scarab.ids", "false")];
 #[test]
 fn each_restore_has_new_epochs() {
     simulate(|| {
-        let mut cluster = with_manual_uploads().start_connected();
+        let mut cluster = with_manual_uploads().start();
         cluster.log("rides").create(NOT_COPIED);
         for restores in [1, 2] {
             take_point(&cluster);
             let old = cluster;
-            cluster = replace(&old).set("tier_interval", "1h").start_connected();
+            cluster = replace(&old).set("tier_interval", "1h").start();
             cluster.run(&["restore", "--from", old.id()]);
             assert_eq!(cluster.log("rides").partitions()[0]["epoch"].number() / 100_000, restores);
         }
@@ -32,12 +32,14 @@ fn each_restore_has_new_epochs() {
 #[test]
 fn a_damaged_point_leaves_the_earlier_ones() {
     simulate(|| {
-        let old = with_manual_uploads().start_connected();
+        let old = with_manual_uploads().start();
         let (bucket, mut log) = (old.bucket(), KnownLog::create(&old, "rides", NOT_COPIED));
         take_point(&old);
         old.log("later").create(&[]);
         log.write(10);
         let until = take_point(&old);
+        // Records from the millisecond of the point would count as earlier ones.
+        advance(10 * MILLISECOND);
         log.alter(&[("remote.log.copy.disable", "false")]);
         log.write(90);
         take_point(&old);
@@ -56,7 +58,7 @@ fn a_damaged_point_leaves_the_earlier_ones() {
         let oldest = bucket.names(&(old.prefix() + "points/")).remove(0);
         rewrite(&bucket, &oldest, |bytes| *bytes = b"damaged".into());
         assert_eq!(old.get("/v1/backup/clusters")["clusters"][0]["restore_points"]["count"], 1);
-        let new = replace(&old).start_connected();
+        let new = replace(&old).start();
         assert_contains(&new.refused(&["restore", "--from", old.id()]), "--until");
         new.run(&["restore", "--from", old.id(), &until]);
         assert_eq!(new.sql("SELECT count(*) FROM rides"), ["10"]);
@@ -66,7 +68,7 @@ fn a_damaged_point_leaves_the_earlier_ones() {
 #[test]
 fn restores_say_what_they_lack() {
     simulate(|| {
-        let old = with_manual_uploads().start_connected();
+        let old = with_manual_uploads().start();
         for name in ["first", "second"] {
             // No catalog is due between the creation and the deletion.
             let young = old.log(name).create(BACKED_UP);
@@ -83,7 +85,7 @@ fn restores_say_what_they_lack() {
         second.delete();
         old.post("/v1/logs/second/restore", json!({}));
         old.post("/v1/backup/upload", Value::Null);
-        let new = replace(&old).start_connected();
+        let new = replace(&old).start();
         let warning = warnings(&new, &["restore", "--from", old.id(), "--newest"]);
         assert_contains(&warning, "leaves out 1 log");
     });
@@ -92,7 +94,7 @@ fn restores_say_what_they_lack() {
 #[test]
 fn a_crash_forgets_no_first_upload() {
     simulate(|| {
-        let old = with_bucket().pyramids(1).start_connected();
+        let old = with_bucket().pyramids(1).start();
         let (bucket, log) = (old.bucket(), old.log("rides").create(WITHOUT_IDS));
         let manifests = log.prefix() + "manifests/";
         take_point(&old);
@@ -113,7 +115,7 @@ fn a_crash_forgets_no_first_upload() {
 #[test]
 fn records_outlast_the_end_of_their_uploads() {
     simulate(|| {
-        let mut cluster = with_bucket().start_connected();
+        let mut cluster = with_bucket().start();
         let mut log = KnownLog::create(&cluster, "rides", WITHOUT_IDS);
         log.append(&[PlainRecord { timestamp: now_ms() + 600_000, ..record("a", "ahead") }]);
         back_up(&cluster);
@@ -136,7 +138,7 @@ fn the_last_whole_point_is_kept_and_restored() {
             let response = http::post_with_header(address, path, &line, ("Idempotency-Key", "1"));
             assert_eq!(response.as_ref().unwrap().status, 200, "{response:?}");
         };
-        let old = with_bucket().set("tier_delete_delay", "1s").start_connected();
+        let old = with_bucket().set("tier_delete_delay", "1s").start();
         let (bucket, mut log) = (old.bucket(), KnownLog::create(&old, "rides", BACKED_UP));
         old.log("keyed").create(BACKED_UP);
         append_once(&old);
@@ -155,7 +157,7 @@ fn the_last_whole_point_is_kept_and_restored() {
             wait_for_call(&bucket, "LIST", &manifests);
         }
         wait_for_call(&bucket, "LIST", &manifests);
-        let new = replace(&old).start_connected();
+        let new = replace(&old).start();
         bucket.heal();
         new.run(&["restore", "--from", old.id()]);
         assert_eq!(new.sql("SELECT count(*) FROM rides"), ["10"]);
@@ -167,14 +169,14 @@ fn the_last_whole_point_is_kept_and_restored() {
 #[test]
 fn a_point_without_its_manifest_is_refused() {
     simulate(|| {
-        let old = with_manual_uploads().start_connected();
+        let old = with_manual_uploads().start();
         let mut log = KnownLog::create(&old, "rides", BACKED_UP);
         for _ in 0..2 {
             log.write(10);
             take_point(&old);
         }
         let manifest = names_in(&log, "manifests/").pop().unwrap();
-        let new = replace(&old).start_connected();
+        let new = replace(&old).start();
         new.bucket().remove(&manifest);
         let restore = new.try_run(&["restore", "--from", old.id()]);
         assert_ne!(restore.code, 0, "{restore:?}");

@@ -1,6 +1,6 @@
 //! Counters, fencing tokens, ids and timestamps do not go back with a restore.
 
-use super::{StartConnected, append_over_http, back_up, replace, with_bucket};
+use super::{append_over_http, back_up, replace, with_bucket};
 use pyralog_simulated::*;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -60,7 +60,7 @@ fn nodes_from_archives_repeat_no_number() {
 fn time_does_not_go_back_in_a_restored_cluster() {
     simulate(|| {
         step_wall_clock(HOUR_MS);
-        let old = with_bucket().pyramids(1).start_connected();
+        let old = with_bucket().pyramids(1).start();
         take_numbers(&old);
         append_over_http(&old.log("events").create(&[]), "old");
         back_up(&old);
@@ -68,7 +68,7 @@ fn time_does_not_go_back_in_a_restored_cluster() {
         let plan = replace(&old);
         step_wall_clock(-HOUR_MS);
 
-        let new = plan.pyramids(1).start_connected();
+        let new = plan.pyramids(1).start();
         new.run(&["restore", "--from", old.id()]);
         append_over_http(&new.log("events"), "new");
         let by_id = "SELECT _value FROM events WHERE _scarab_id > 0 ORDER BY _scarab_id";

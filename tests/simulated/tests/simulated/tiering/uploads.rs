@@ -2,13 +2,13 @@
 
 use super::checks::{assert_contains, warnings};
 use super::objects::names_in;
-use super::{NOT_COPIED, StartConnected, back_up, cold_log, replace, with_bucket};
+use super::{NOT_COPIED, back_up, cold_log, replace, with_bucket};
 use pyralog_simulated::*;
 
 #[test]
 fn an_upload_takes_three_requests() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let (bucket, mut log) = (cluster.bucket(), cold_log(&cluster));
         let (earlier, prefix) = (bucket.calls().len(), log.prefix());
         for _ in 0..5 {
@@ -25,7 +25,7 @@ fn an_upload_takes_three_requests() {
 #[test]
 fn a_log_stays_out_of_the_bucket() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let mut never = KnownLog::create(&cluster, "never", NOT_COPIED);
         let mut later = KnownLog::create(&cluster, "later", BACKED_UP);
         later.write(3);
@@ -49,7 +49,7 @@ fn a_log_stays_out_of_the_bucket() {
 
         later.alter(&[("remote.log.copy.disable", "false")]);
         back_up(&cluster);
-        let new = replace(&cluster).start_connected();
+        let new = replace(&cluster).start();
         let warning = warnings(&new, &["restore", "--from", cluster.id()]);
         assert_contains(&warning, "never has remote.log.copy.disable");
         assert_eq!(new.sql("SELECT count(*) FROM never"), ["0"]);
@@ -60,7 +60,7 @@ fn a_log_stays_out_of_the_bucket() {
 #[test]
 fn a_deletion_counts_the_records_that_the_bucket_lacks() {
     simulate(|| {
-        let cluster = with_bucket().start_connected();
+        let cluster = with_bucket().start();
         let mut log = KnownLog::create(&cluster, "rides", BACKED_UP);
         log.write(4);
         back_up(&cluster);
