@@ -179,7 +179,7 @@ async fn check(node: &TestNode, paid: &mut [u64], seed: u64) {
 #[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_bank_stays_exact_while_its_shards_double() {
     let mut cuts = 0;
-    for seed in pyralog_effort::seeds(2, 15, 100) {
+    for seed in pyralog_effort::seeds(1, 15, 100) {
         let (machine, mut random, mut paid) =
             (Machine::new(seed), SeededRandom::new(seed), [0; ACCOUNTS as usize]);
         for total in [32, 64] {

@@ -4,6 +4,8 @@ use crate::node::{Node, until};
 use crate::text::lines;
 use pyralog_env::sim::SeededRandom;
 use pyralog_model::BatchBuilder;
+use pyralog_query::QuerySettings;
+use std::time::Duration;
 
 /// The records of one partition: 10 MiB in batches of 100.
 const RECORDS: u64 = 200_000;
@@ -169,12 +171,17 @@ async fn explain_analyze_shows_scan_metrics(node: &Node) {
     assert!(whole.contains("groups=2"), "one partition uses both threads: {whole}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn first_rows_arrive_before_the_scan_ends() {
-    let node = numbers().await;
+    // Each further thread fills a queue of its own, and reads more before it has to wait.
+    let node = Node::with(QuerySettings { threads: Some(1), ..QuerySettings::default() }).await;
+    let log = node.create("numbers", 1, "n BIGINT, pad TEXT").await;
+    node.append_numbers(log, 0, RECORDS, 100).await;
     let mut rows = node.run("SELECT n FROM numbers WHERE n >= 0").await;
     let first = rows.next().await.unwrap().unwrap();
     assert!(!lines(&[first]).is_empty());
+    // The scan runs ahead as far as it can.
+    tokio::time::sleep(Duration::from_millis(100)).await;
     let read = node.queries.counters().bytes_read;
     assert!(read < 4 << 20, "{read} bytes are read before the first row is taken");
     drop(rows);
