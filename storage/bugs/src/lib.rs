@@ -69,19 +69,19 @@ pub enum ClusterBug {
     /// Test: `elastic::placement::two_copies_survive_the_loss_of_either_node`
     WitnessNeverVotes,
     /// Local retention may remove records whose object is uploaded, before a manifest names it.
-    /// Test: `scenarios::tiering::refused_manifests`
+    /// Test: `tiering::outages::records_stay_on_the_disk_until_a_manifest_names_them`
     RemovalBeforeCommit,
     /// Local retention does not wait for uploads.
-    /// Test: `scenarios::tiering::bucket_down`
+    /// Test: `tiering::outages::only_cold_reads_wait_for_a_bucket_that_is_down`
     RemovalBeforeUpload,
     /// A commit of a manifest counts although its request has failed.
-    /// Test: `scenarios::tiering::refused_manifests`
+    /// Test: `tiering::outages::records_stay_on_the_disk_until_a_manifest_names_them`
     FailedCommitCounts,
     /// The sweep also deletes the objects of manifests that are younger than the delay.
     /// Test: `tests::garbage_is_what_no_later_manifest_can_name`
     SweepTakesNewObjects,
     /// A new replica of a tiered log does not index the keys in the bucket.
-    /// Test: `scenarios::tiering::move_without_local_records`
+    /// Test: `tiering::moves::an_only_replica_moves_without_local_records`
     ColdKeysAreSkipped,
     /// The key index of a returning replica takes an invented abort marker for the outcome of a transaction.
     /// Test: `replicas::cold_keys::an_index_has_the_keys_of_a_transaction_whose_marker_the_replica_has_missed`
@@ -93,31 +93,31 @@ pub enum ClusterBug {
     /// Test: `uploader::plan::tests::a_backup_that_cannot_be_continued_begins_again_unless_it_is_tiered`
     BackupMissesTombstone,
     /// A coordinator that has missed a recovery gives consumers its stored offsets.
-    /// Test: `scenarios::transactions::missed_recoveries`
+    /// Test: `transactions::lost_offsets::a_coordinator_applies_the_recoveries_that_it_has_missed`
     MissedRecoveryIsIgnored,
     /// A restore point keeps the records of transactions that commit after it.
     /// Test: `points::assembly::tests::an_open_transaction_counts_only_with_a_decision_to_commit`
     PointHasOpenTransactions,
     /// The point of a single log keeps the records of transactions that are open.
-    /// Test: `scenarios::transactions::restored_within`
+    /// Test: `transactions::log_restores::no_transaction_spans_a_restore`
     LogPointHasOpenTransactions,
     /// The restore of a cluster drops the sessions of producers, so an outbox repeats its last outputs.
-    /// Test: `scenarios::tiering::refused_catalogs`
+    /// Test: `tiering::restore_points::the_last_whole_point_is_kept_and_restored`
     RestoreDropsSessions,
     /// The restore of a cluster takes the last uploads instead of the ends of its point.
-    /// Test: `scenarios::tiering::damaged_point`
+    /// Test: `tiering::restore_points::a_damaged_point_leaves_the_earlier_ones`
     RestoreIgnoresPoint,
     /// A restore point is stored without a new catalog, so the saved counters are older than its records.
-    /// Test: `scenarios::tiering::refused_catalogs`
+    /// Test: `tiering::restore_points::the_last_whole_point_is_kept_and_restored`
     PointSavesNoCatalog,
     /// A restore takes the newest manifest if the bucket lacks the one that its point names.
-    /// Test: `scenarios::tiering::point_without_manifest`
+    /// Test: `tiering::restore_points::a_point_without_its_manifest_is_refused`
     RestoreIgnoresMissingUpload,
     /// Only restore points start the upload of a few records, so a delayed point stops the backup.
-    /// Test: `scenarios::transactions::second_loss_of_all`
+    /// Test: `transactions::lost_offsets::the_newest_uploads_bring_no_lost_offset_back`
     UploadsWaitForPoint,
     /// A sweep deletes manifests that a restore point names.
-    /// Test: `scenarios::tiering::refused_catalogs`
+    /// Test: `tiering::restore_points::the_last_whole_point_is_kept_and_restored`
     SweepIgnoresPoints,
     /// A shard stores a repeated delivery of messages again.
     /// Test: `tests::splits::messages_of_a_sender_that_is_not_split_arrive_once`
@@ -135,22 +135,22 @@ pub enum ClusterBug {
     /// Test: `tests::transactions::a_missing_list_of_aborts_is_rebuilt_from_the_segments`
     SealedAbortsAreForgotten,
     /// A query reads each partition up to its last stable offset, without asking the coordinators.
-    /// Test: `scenarios::transactions::readers`
+    /// Test: `transactions::readers::sql_reads_behind_an_open_transaction_and_other_readers_stop_before_it`
     QueryStopsAtStableOffset,
     /// A coordinator does not send a marker again after a failure.
-    /// Test: `scenarios::transactions::recovered_commit`
+    /// Test: `transactions::lost_records::a_decided_commit_ends_only_its_own_records`
     FailedMarkerCounts,
     /// A column file gets the records of transactions that are still open.
-    /// Test: `scenarios::analytics::iceberg_open`
+    /// Test: `analytics::iceberg::a_commit_behind_an_open_transaction_is_published`
     ColumnFileHasOpenTransactions,
     /// A query goes on without the rows of a task that failed on another node.
-    /// Test: `scenarios::analytics::failed_tasks`
+    /// Test: `analytics::tasks::failed_tasks_are_repeated_or_reported`
     FailedTaskHasNoRows,
     /// The task of a query on another node also reads transactions that the query must not see.
-    /// Test: `scenarios::analytics::open_in_tasks`
+    /// Test: `analytics::tasks::tasks_hide_open_transactions`
     TaskIgnoresSnapshot,
     /// A task of a shuffle takes the failure of an input for the end of its rows.
-    /// Test: `scenarios::analytics::shuffles`
+    /// Test: `analytics::shuffles::failed_shuffles_are_repeated_or_reported`
     FailedShuffleHasNoRows,
     /// A query does not pin the compacted partitions that it reads.
     /// Test: `pins::a_snapshot_keeps_its_keys_until_it_is_dropped`
@@ -162,28 +162,28 @@ pub enum ClusterBug {
     /// Test: `disks::a_lost_only_copy_needs_consent_and_begins_a_later_epoch`
     LostDiskLooksEmpty,
     /// A mirror keeps the producer ids of its source, so a new producer's batches count as duplicates.
-    /// Test: `scenarios::mirroring::new_producers`
+    /// Test: `mirroring::moving::new_producers_lose_nothing`
     MirrorKeepsProducers,
     /// A mirror copies the records of aborted transactions.
-    /// Test: `scenarios::mirroring::stored_forms`
+    /// Test: `mirroring::batches::only_committed_records_arrive`
     MirrorCopiesAborts,
     /// A mirror goes on after the promotion of a log.
-    /// Test: `scenarios::mirroring::late_records`
+    /// Test: `mirroring::moving::late_records_are_reported_and_not_copied`
     MirrorIgnoresPromotion,
     /// A single node does not store that a mirrored log has gaps, so `count(*)` counts offsets after a restart.
-    /// Test: `scenarios::mirroring::gaps_after_a_restart`
+    /// Test: `mirroring::batches::a_single_node_remembers_gaps`
     MirrorSetsNoGapMark,
     /// The writer of the registry decides a change with the schemas that its node has happened to read.
-    /// Test: `scenarios::schemas::kills`
+    /// Test: `schemas::faults::an_undecided_append_gives_no_id_twice`
     RegistryWriterIsUnfenced,
     /// A node that cannot read the log `_schemas` answers from its memory that a schema does not exist.
-    /// Test: `scenarios::schemas::stale_node`
+    /// Test: `schemas::faults::a_node_without_the_log_never_answers_404`
     RegistryAnswersWhileStale,
     /// The registry skips no ids after a loss of records.
-    /// Test: `scenarios::schemas::restored`
+    /// Test: `schemas::restores::a_restore_of_a_cluster_reuses_no_id`
     RegistryReusesIds,
     /// A queue confirms an acknowledgement before its state is committed.
-    /// Test: `scenarios::queues::lost_shard`
+    /// Test: `queues::faults::an_acceptance_waits_for_its_commit`
     ShareAnswersBeforeCommit,
     /// A shard stores the state of a queue that an earlier leader sends.
     /// Test: `shard::tests::only_the_last_loader_can_write_and_it_can_leave_no_write_out`
@@ -192,7 +192,7 @@ pub enum ClusterBug {
     /// Test: `queue::tests::random_histories_keep_the_invariant`
     DoneBeforeDeadLetter,
     /// A queue keeps its state of offsets that the log has lost, and skips the new records there.
-    /// Test: `scenarios::queues::rolled_back`
+    /// Test: `queues::rollbacks::new_records_at_lost_offsets_are_offered`
     ShareStateOutlivesRestore,
 }
 

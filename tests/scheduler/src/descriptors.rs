@@ -130,20 +130,18 @@ unsafe extern "C" fn pwrite64(
 /// The machine of a test never loses its power, and a real sync would take real time.
 #[unsafe(no_mangle)]
 extern "C" fn fsync(descriptor: c_int) -> c_int {
-    // SAFETY: the call has no pointer.
     if threads::is_scheduled() {
-        0
-    } else {
-        unsafe { system_call!(SYS_fsync, descriptor) as c_int }
+        return 0;
     }
+    // SAFETY: the call has no pointer.
+    unsafe { system_call!(SYS_fsync, descriptor) as c_int }
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn fdatasync(descriptor: c_int) -> c_int {
-    // SAFETY: the call has no pointer.
     if threads::is_scheduled() {
-        0
-    } else {
-        unsafe { system_call!(SYS_fdatasync, descriptor) as c_int }
+        return 0;
     }
+    // SAFETY: the call has no pointer.
+    unsafe { system_call!(SYS_fdatasync, descriptor) as c_int }
 }

@@ -123,8 +123,7 @@ fn run_series(series: &Series, bug: Option<&str>) {
 #[ignore = "needs fixed addresses"]
 fn a_seed_repeats_its_run() {
     let counts = |series| {
-        let RunOutcome { seed, output, failure } =
-            run_child(seeds(series, 0, 1).start, None);
+        let RunOutcome { seed, output, failure } = run_child(seeds(series, 0, 1).start, None);
         assert_eq!(failure, None, "seed {seed}:\n{output}");
         output
             .lines()
@@ -156,8 +155,7 @@ fn find_planted_bugs(series: &Series) {
     for bug in names.filter(|name| chosen_bug().is_none_or(|chosen| chosen == *name)) {
         let mut found = BTreeMap::new();
         run_seeds(seeds.clone(), Some(&bug), |RunOutcome { seed, failure, .. }| {
-            let failure =
-                failure.filter(|_| run_child(seed, None).failure.is_none());
+            let failure = failure.filter(|_| run_child(seed, None).failure.is_none());
             found.extend(failure.map(|cause| (seed, cause)));
             if found.is_empty() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });

@@ -13,7 +13,7 @@ mod shuffles;
 mod snapshots;
 mod tasks;
 
-use pyralog_simulated::{Bucket, Cluster, ClusterPlan, Log, Settings, eventually, wait_until};
+use pyralog_simulated::{Cluster, ClusterPlan, Log, Settings, eventually};
 use serde_json::json;
 
 const REMOTE_TASKS: &str = "pyralog_query_tasks_remote_total";
@@ -28,15 +28,6 @@ const PYRAMIDS: [&str; 3] = ["pyramid-1", "pyramid-2", "pyramid-3"];
 /// A cluster that builds its column files soon.
 fn plan() -> ClusterPlan {
     Cluster::plan().set("column_files_delay", "1s")
-}
-
-/// Returns when each Pyramid can use the new bucket. That needs a feature level which all nodes must have reported.
-fn start_with_bucket(plan: ClusterPlan) -> Cluster {
-    let cluster = plan.bucket(&Bucket::start()).start();
-    for node in cluster.running() {
-        wait_until("the bucket", || cluster.log_of(&node).contains("the bucket works"));
-    }
-    cluster
 }
 
 /// Three Pyramids with two threads for queries, which run even small scans on their leaders.

@@ -86,12 +86,3 @@ fn exchange(cluster: &Cluster, node: &str, request: &[u8]) -> Vec<u8> {
     stream.read_exact(&mut response).unwrap();
     response
 }
-
-/// Starts a further Pyramid. Two nodes that connect to each other at the same time may lose both links for a moment.
-#[track_caller]
-fn add_linked_pyramid(cluster: &Cluster) -> String {
-    let name = cluster.add_pyramid();
-    advance(SECOND);
-    cluster.wait_connected();
-    name
-}

@@ -2,4 +2,5 @@
 
 mod failures;
 mod new_clusters;
+mod wide_restores;
 mod wide_schemas;

@@ -25,22 +25,6 @@ use serde_json::{Value, json};
 /// A log whose records do not go to the bucket.
 const NOT_COPIED: Settings<'static> = &[("remote.log.copy.disable", "true")];
 
-trait StartConnected {
-    /// Like `start`, and waits until each Pyramid uses the bucket. With separate nodes, that comes after `ready`.
-    fn start_connected(self) -> Cluster;
-}
-
-impl StartConnected for ClusterPlan {
-    #[track_caller]
-    fn start_connected(self) -> Cluster {
-        let cluster = self.start();
-        for node in cluster.pyramids() {
-            wait_until("the bucket", || cluster.log_of(&node).contains("the bucket works"));
-        }
-        cluster
-    }
-}
-
 /// One node with an empty bucket.
 fn with_bucket() -> ClusterPlan {
     Cluster::plan().bucket(&Bucket::start())
@@ -60,7 +44,7 @@ fn replace(old: &Cluster) -> ClusterPlan {
 /// Destroys a cluster, and restores its last point in a new one.
 #[track_caller]
 fn restore_elsewhere(old: &Cluster) -> Cluster {
-    let new = replace(old).start_connected();
+    let new = replace(old).start();
     new.run(&["restore", "--from", old.id()]);
     new
 }

@@ -18,14 +18,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-/// Starts a cluster whose Obelisk is a node of its own. It can use its bucket only after that node has registered.
-#[track_caller]
-fn start_with_bucket(plan: ClusterPlan) -> Cluster {
-    let cluster = plan.start();
-    eventually("the bucket", || cluster.backup_errors(), Vec::is_empty);
-    cluster
-}
-
 /// Waits until each partition has a leader that serves it, after the test has killed or restarted nodes.
 #[track_caller]
 fn wait_served(cluster: &Cluster) {

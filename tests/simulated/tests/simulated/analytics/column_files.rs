@@ -1,11 +1,8 @@
 //! Column files together with the bucket, restores and transactions.
 
 use super::session::Session;
-use super::{
-    FILE_OFFSETS_MIN, ROWS_FROM_FILES, append, create, number, plan, start_with_bucket,
-    wait_for_files,
-};
-use pyralog_simulated::{TIERED, copy_folder, eventually, new_folder, simulate};
+use super::{FILE_OFFSETS_MIN, ROWS_FROM_FILES, append, create, number, plan, wait_for_files};
+use pyralog_simulated::{Bucket, TIERED, copy_folder, eventually, new_folder, simulate};
 use std::fs;
 
 const RECORDS: i64 = FILE_OFFSETS_MIN + 4;
@@ -15,7 +12,7 @@ const NODE: &str = "pyramid-1";
 #[test]
 fn cold_records_keep_their_files() {
     simulate(|| {
-        let cluster = start_with_bucket(plan().pyramids(3));
+        let cluster = plan().pyramids(3).bucket(&Bucket::start()).start();
         let log = create(
             &cluster,
             "numbers",

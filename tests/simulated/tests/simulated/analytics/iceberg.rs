@@ -2,7 +2,7 @@
 
 use super::events::{append_events, create_events};
 use super::iceberg_reader::{Table, object_name};
-use super::{create, plan, start_with_bucket};
+use super::{create, plan};
 use pyralog_simulated::{
     Bucket, KnownLog, SECOND, Settings, TIERED, advance, eventually, simulate,
 };
@@ -50,7 +50,8 @@ fn removed_records_leave_the_table() {
 #[test]
 fn the_status_names_a_table_that_is_behind() {
     simulate(|| {
-        let cluster = start_with_bucket(plan().pyramids(2).set("column_files", false));
+        let cluster =
+            plan().pyramids(2).set("column_files", false).bucket(&Bucket::start()).start();
         let log = create_events(&cluster, 1, ICEBERG);
         append_events(&log, 50);
         let wait_for_warning = |node: &str| {

@@ -1,6 +1,6 @@
 //! What Kafka's admin tools ask.
 
-use super::{add_linked_pyramid, exchange, move_to, text};
+use super::{exchange, move_to, text};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
@@ -111,8 +111,6 @@ fn produce_old_format(cluster: &Cluster, version: u8) -> ErrorNumber {
 fn newer_and_older_requests_are_answered() {
     simulate(|| {
         let cluster = Cluster::plan().pyramids(1).bucket(&Bucket::start()).start();
-        // A new cluster can use its bucket only after the Obelisk has registered.
-        eventually("the bucket", || cluster.backup_errors(), Vec::is_empty);
         let mut tiered =
             KnownLog::create(&cluster, "c", &[TIERED, &[("local.retention.ms", "1")]].concat());
         let plain = cluster.log("b").create(&[]);
@@ -157,7 +155,7 @@ fn newer_and_older_requests_are_answered() {
             assert_eq!(offsets, expected, "{log}");
         }
 
-        move_to(&plain, &add_linked_pyramid(&cluster));
+        move_to(&plain, &cluster.add_pyramid());
         move_to(&plain, NODE);
     });
 }

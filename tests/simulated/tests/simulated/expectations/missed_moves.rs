@@ -1,6 +1,6 @@
 //! A node has missed moves of a partition, and no Obelisk can tell it about them.
 
-use super::{add_linked_pyramid, broker_id, change_link, nodes_of, reassign};
+use super::{broker_id, change_link, nodes_of, reassign};
 use pyralog_simulated::*;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ fn a_replica_that_missed_a_move_rejoins_without_obelisks() {
         let on_third =
             spread.partitions().iter().position(|partition| partition["leader"] == "pyramid-3");
         cluster.produce("rides", ["value"]);
-        let receiver = add_linked_pyramid(&cluster);
+        let receiver = cluster.add_pyramid();
         cluster.kill("pyramid-3");
         cluster.produce("rides", ["value"]);
         // The receiver must not hear of the move before it dies.
@@ -92,7 +92,7 @@ fn a_controller_that_missed_moves_does_not_admit_itself() {
                 );
             }
         };
-        let asked = add_linked_pyramid(cluster);
+        let asked = cluster.add_pyramid();
 
         change_link(cluster, Network::cut, outdated, OBELISK);
         reassign(&log, 0..1, &ids[..2], &asked);

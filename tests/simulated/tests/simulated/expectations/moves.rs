@@ -1,6 +1,6 @@
 //! Moves of replicas go on without a command, and keep what an operator has chosen.
 
-use super::{add_linked_pyramid, broker_id, change_link, move_to, nodes_of, reassign};
+use super::{broker_id, change_link, move_to, nodes_of, reassign};
 use pyralog_simulated::*;
 use pyralog_tests::batch;
 use serde_json::{Value, json};
@@ -27,8 +27,8 @@ fn large_log() -> Log {
     for _ in 0..LARGE_RECORDS {
         assert_eq!(client.produce("single", 0, batch.clone()).unwrap().code, 0);
     }
-    add_linked_pyramid(&cluster);
-    add_linked_pyramid(&cluster);
+    cluster.add_pyramid();
+    cluster.add_pyramid();
     cluster.run(&["cluster", "set", "copy_rate=1MB"]);
     log
 }
@@ -143,7 +143,7 @@ fn status_names_the_end_of_a_move_that_never_began() {
     simulate(|| {
         let cluster = Cluster::plan().pyramids(1).start();
         let mut log = KnownLog::create(&cluster, "single", &[]);
-        let receiver = add_linked_pyramid(&cluster);
+        let receiver = cluster.add_pyramid();
         change_link(&cluster, Network::cut, &receiver, OBELISK);
         move_to(&log, &receiver);
         cluster.kill(&receiver);

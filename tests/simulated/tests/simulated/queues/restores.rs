@@ -2,7 +2,7 @@
 
 use super::group::{Group, STATE_LOG, assert_warning, offsets, values};
 use super::jobs::{IN_MEMORY, create_unreplicated, produce_to};
-use crate::schemas::backups::{restore_cluster, start_with_bucket, time_between_events};
+use crate::schemas::backups::{restore_cluster, time_between_events};
 use pyralog_simulated::*;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -63,7 +63,7 @@ fn a_queue_goes_on_in_a_tiered_log_and_after_restores() {
 #[test]
 fn a_log_without_uploads_is_restored_above_its_epochs() {
     simulate(|| {
-        let old = start_with_bucket(Cluster::plan().pyramids(2), &Bucket::start());
+        let old = Cluster::plan().pyramids(2).bucket(&Bucket::start()).start();
         // The nodes give new logs the high epochs of a restored and deleted one.
         let deleted = create_unreplicated(&old, 2);
         old.run(&["backup", "now"]);
@@ -117,7 +117,7 @@ fn restore_without_later_catalogs(old: &Cluster, earlier: &BTreeSet<String>) -> 
 #[test]
 fn a_restore_corrects_a_queue_that_is_newer_than_the_catalog() {
     simulate(|| {
-        let old = start_with_bucket(Cluster::plan().pyramids(1), &Bucket::start());
+        let old = Cluster::plan().pyramids(1).bucket(&Bucket::start()).start();
         old.log("jobs").create(&[]);
         old.produce("jobs", ["a", "b", "c"]);
         let group = Group::of(&old).create(&[]);
@@ -137,7 +137,7 @@ fn a_restore_corrects_a_queue_that_is_newer_than_the_catalog() {
 #[test]
 fn a_restore_forgets_the_queues_of_partitions_that_it_lacks() {
     simulate(|| {
-        let old = start_with_bucket(Cluster::plan().pyramids(3), &Bucket::start());
+        let old = Cluster::plan().pyramids(3).bucket(&Bucket::start()).start();
         let add_partition = |cluster: &Cluster| {
             cluster.run(&["log", "alter", "jobs", "--partitions=2"]);
             cluster.log("jobs").wait_in_sync();
@@ -166,7 +166,7 @@ fn a_restore_forgets_the_queues_of_partitions_that_it_lacks() {
 #[test]
 fn a_node_that_has_missed_a_restore_takes_no_queue() {
     simulate(|| {
-        let cluster = start_with_bucket(Cluster::plan().pyramids(3), &Bucket::start());
+        let cluster = Cluster::plan().pyramids(3).bucket(&Bucket::start()).start();
         let log = create_unreplicated(&cluster, 1);
         let (group, host) = (Group::of(&cluster).create(&[]), log.leader());
         cluster.produce("jobs", ["a", "b", "c"]);

@@ -2,7 +2,7 @@
 
 use super::group::{Group, STATE_LOG, values};
 use super::jobs::create_unreplicated;
-use crate::schemas::backups::{Archive, restore_cluster, start_with_bucket};
+use crate::schemas::backups::{Archive, restore_cluster};
 use pyralog_simulated::*;
 
 /// The only replica of the log goes back, and the state of the groups does not.
@@ -10,7 +10,7 @@ use pyralog_simulated::*;
 fn new_records_at_lost_offsets_are_offered() {
     simulate(|| {
         let plan = Cluster::plan().pyramids(3).set("tier_interval", "1h");
-        let cluster = start_with_bucket(plan, &Bucket::start());
+        let cluster = plan.bucket(&Bucket::start()).start();
         let log = create_unreplicated(&cluster, 1);
         let [taking, watched, untouched] =
             ["g", "h", "i"].map(|name| Group::named(&cluster, name, "jobs").create(&[]));
@@ -46,7 +46,7 @@ fn new_records_at_lost_offsets_are_offered() {
 #[test]
 fn a_restore_follows_a_rollback() {
     simulate(|| {
-        let old = start_with_bucket(Cluster::plan().pyramids(1), &Bucket::start());
+        let old = Cluster::plan().pyramids(1).bucket(&Bucket::start()).start();
         old.log("jobs").create(&[]);
         old.produce("jobs", ["a", "b", "c"]);
         old.run(&["backup", "now"]);
@@ -73,7 +73,7 @@ fn a_restore_follows_a_rollback() {
 #[test]
 fn the_lost_records_in_a_diverged_backup_are_offered() {
     simulate(|| {
-        let old = start_with_bucket(Cluster::plan().pyramids(3), &Bucket::start());
+        let old = Cluster::plan().pyramids(3).bucket(&Bucket::start()).start();
         let host = create_unreplicated(&old, 1).leader();
         let group = Group::of(&old).create(&[]);
         old.produce("jobs", ["a"]);

@@ -2,7 +2,6 @@
 //!
 //! The records of a round have its number. The test restarts actors, so the clients repeat their requests.
 
-use crate::schemas::backups::start_with_bucket;
 use kafka_protocol::messages::ConsumerGroupHeartbeatRequest;
 use kafka_protocol::protocol::StrBytes;
 use pyralog_simulated::*;
@@ -41,7 +40,7 @@ impl Shop {
     /// Returns after the first round, when all services have started their actors.
     pub fn open() -> Shop {
         let plan = Cluster::plan().pyramids(3).secure().set("tier_interval", "2s");
-        let admin = start_with_bucket(plan, &Bucket::start());
+        let admin = plan.bucket(&Bucket::start()).start();
         let rights = "--produce --consume --log=* --group=* --transactional-id=*";
         let user = admin.as_token(&admin.add_user("shop", rights).token());
         admin.run(&["quota", "set", "shop", "--produce=1MB", "--consume=1MB"]);

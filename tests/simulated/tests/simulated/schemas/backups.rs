@@ -35,16 +35,6 @@ impl Archive {
     }
 }
 
-/// Returns when each Pyramid uses the bucket. A new cluster must first raise its feature level.
-#[track_caller]
-pub fn start_with_bucket(plan: ClusterPlan, bucket: &Bucket) -> Cluster {
-    let cluster = plan.bucket(bucket).start();
-    for node in cluster.pyramids() {
-        wait_until("the bucket", || cluster.log_of(&node).contains("the bucket works"));
-    }
-    cluster
-}
-
 /// Starts a cluster with the bucket of `old` and as many Pyramids, and restores `old` into it.
 #[track_caller]
 pub fn restore_cluster(old: &Cluster, flags: &[&str]) -> Cluster {
@@ -52,7 +42,7 @@ pub fn restore_cluster(old: &Cluster, flags: &[&str]) -> Cluster {
         1 => Cluster::plan(),
         pyramids => Cluster::plan().pyramids(pyramids),
     };
-    let new = start_with_bucket(plan, &old.bucket());
+    let new = plan.bucket(&old.bucket()).start();
     new.run(&[&["restore", "--from", old.id()], flags].concat());
     new
 }

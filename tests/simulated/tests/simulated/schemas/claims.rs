@@ -1,6 +1,6 @@
 //! Each skip of ids claims a range in the bucket.
 
-use super::backups::{restore_cluster, start_with_bucket};
+use super::backups::restore_cluster;
 use super::registry::{Registry, assert_refused, store};
 use pyralog_simulated::*;
 use serde_json::json;
@@ -32,7 +32,7 @@ fn two_restores_claim_different_ids() {
 /// The log must be open to the other registry as soon as the command has ended.
 fn check_adoption_without_a_claim(fault: BucketFault) {
     let bucket = Bucket::start();
-    let cluster = start_with_bucket(Cluster::plan().pyramids(1), &bucket);
+    let cluster = Cluster::plan().pyramids(1).bucket(&bucket).start();
     cluster.register("s", "a");
     cluster.run(&["schema", "release"]);
     bucket.set_faults(move |call| call.name.starts_with(&claims_prefix()).then_some(fault));
@@ -59,7 +59,7 @@ fn an_adoption_gives_the_log_back_if_the_bucket_hangs() {
 fn a_full_disk_wastes_no_claim() {
     simulate(|| {
         let bucket = Bucket::start();
-        let cluster = start_with_bucket(Cluster::plan().pyramids(1), &bucket);
+        let cluster = Cluster::plan().pyramids(1).bucket(&bucket).start();
         cluster.register("s", "a");
         cluster.run(&["schema", "release"]);
         let records = format!("{}/records", cluster.log("large").create(&[]).path());

@@ -1,6 +1,6 @@
 //! No id gets a second schema after the log `_schemas` has gone back or is gone.
 
-use super::backups::{Archive, start_with_bucket};
+use super::backups::Archive;
 use super::claims::claims_prefix;
 use super::registry::{
     Registry, SCHEMAS_LOG, assert_needs_adoption, assert_refused, delete_registry, schema, store,
@@ -73,7 +73,7 @@ fn archives_need_a_confirmation_also_with_a_bucket() {
         old.register("s", "a");
         old.run(&["backup", "now"]);
         old.destroy();
-        let cluster = start_with_bucket(Cluster::plan().pyramids(1), &bucket);
+        let cluster = Cluster::plan().pyramids(1).bucket(&bucket).start();
         cluster.run(&["restore", "--from", old.id()]);
         let archive = Archive::of(&cluster, ALL_NODES);
         let lost = cluster.register("s", "b");

@@ -1,6 +1,6 @@
 //! Transactions, retention and reads on full disks.
 
-use super::{start_with_bucket, wait_decided, wait_served};
+use super::{wait_decided, wait_served};
 use pyralog_simulated::*;
 use pyralog_tests::batch;
 use serde_json::json;
@@ -50,7 +50,7 @@ fn other_node(cluster: &Cluster, node: &str) -> String {
 
 /// The space needs an upload, and the upload needs the marker.
 fn check_that_markers_free_the_disks(has_full_leader: bool) {
-    let cluster = start_with_bucket(Cluster::plan().pyramids(3).bucket(&Bucket::start()));
+    let cluster = Cluster::plan().pyramids(3).bucket(&Bucket::start()).start();
     let log = cluster.log("events").create(&[("segment.bytes", FOUR_MIB), TIERED[1], TIERED[2]]);
     cluster.produce("events", ["old"]);
     let [mut committer, mut aborter] = ["committed", "aborted"].map(|name| {

@@ -1,7 +1,7 @@
 //! A single restored log has each transaction whole or not at all.
 
 use super::older_copy::OlderCopy;
-use super::{repeat_during, start_with_bucket};
+use super::repeat_during;
 use pyralog_simulated::*;
 use serde_json::json;
 
@@ -69,7 +69,7 @@ fn next_second(cluster: &Cluster) -> String {
 #[test]
 fn commits_behind_an_open_transaction_return() {
     simulate(|| {
-        let cluster = start_with_bucket(plan().pyramids(3));
+        let cluster = plan().pyramids(3).start();
         for (name, settings) in [("plain", BACKED_UP), ("tiered", TIERED)] {
             let log = create(&cluster, name, settings);
             let [mut quick, mut slow] =
@@ -93,7 +93,7 @@ fn commits_behind_an_open_transaction_return() {
 #[test]
 fn a_busy_log_is_restored_whole() {
     simulate(|| {
-        let cluster = start_with_bucket(plan().pyramids(3));
+        let cluster = plan().pyramids(3).start();
         let log = create(&cluster, "busy", BACKED_UP);
         // Each transaction stays open for most of the time, but few of them run.
         let [mut a, mut b, mut c] = [("a", 71), ("b", 113), ("c", 167)].map(|(name, open_ms)| {
@@ -178,7 +178,7 @@ fn no_transaction_spans_a_restore() {
 #[test]
 fn lost_records_hide_no_new_ones() {
     simulate(|| {
-        let cluster = start_with_bucket(plan().pyramids(1));
+        let cluster = plan().pyramids(1).start();
         let log = create(&cluster, "transfers", BACKED_UP);
         let older = OlderCopy::of(&cluster.log("diverged").create(BACKED_UP));
         cluster.produce("diverged", ["lost"; 2]);

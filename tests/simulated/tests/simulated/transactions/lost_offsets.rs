@@ -1,7 +1,7 @@
 //! A partition goes back to an older copy of its node, and its groups skip none of the new records.
 
 use super::older_copy::{OlderCopy, unreplicated_log};
-use super::{final_values, restart, start_with_bucket};
+use super::{final_values, restart};
 use pyralog_simulated::*;
 use std::thread;
 
@@ -83,7 +83,7 @@ fn a_second_loss_brings_no_lost_offset_back() {
 fn the_newest_uploads_bring_no_lost_offset_back() {
     simulate(|| {
         let plan = Cluster::plan().pyramids(1).bucket(&Bucket::start());
-        let old = start_with_bucket(plan.clone());
+        let old = plan.clone().start();
         let (_, log) = logs_on_two_nodes(&old);
         old.produce(&log.name, ["old"]);
         let older = OlderCopy::of(&log);
@@ -97,7 +97,7 @@ fn the_newest_uploads_bring_no_lost_offset_back() {
         log.wait_backup("the upload of the new records", |state| state["uploaded_end"] == 6);
         old.destroy();
 
-        let log = start_with_bucket(plan).log(&log.name);
+        let log = plan.start().log(&log.name);
         log.cluster.run(&["restore", "--from", old.id(), "--newest"]);
         assert_eq!(final_values(&log), ["old", "new", "new", "new", "new", "new"]);
         assert_eq!(committed(&log), 1);

@@ -1,8 +1,8 @@
 //! A busy shop loses all disks at a random moment. Each restore point is a state that existed.
 
+use super::repeat_during;
 use super::restore_points::{next_point_ms, until_flag};
 use super::storage::COMPACTED;
-use super::{repeat_during, start_with_bucket};
 use pyralog_env::{Entropy, RealEntropy};
 use pyralog_simulated::*;
 use serde_json::json;
@@ -102,7 +102,7 @@ fn random_below(limit: usize) -> usize {
 fn each_restored_order_has_its_outputs() {
     simulate(|| {
         let plan = Cluster::plan().bucket(&Bucket::start());
-        let old = start_with_bucket(plan.clone().pyramids(3).set("tier_interval", "1s"));
+        let old = plan.clone().pyramids(3).set("tier_interval", "1s").start();
         for log in ["orders", "invoices", "receipts", "shipments"] {
             old.log(log).create(TIERED);
         }
@@ -130,7 +130,7 @@ fn each_restored_order_has_its_outputs() {
 
         let earlier = until_flag(points_ms[random_below(POINTS - 1)]);
         for (plan, flags) in [(plan.clone().pyramids(3), &[][..]), (plan, &[earlier.as_str()])] {
-            let new = start_with_bucket(plan);
+            let new = plan.start();
             new.run(&[&["restore", "--from", old.id()], flags].concat());
             check_shop(&new);
             new.destroy();

@@ -1,7 +1,7 @@
 //! Compaction, tiering and restores keep the outcome of each transaction.
 
 use super::outcome_log::{Outcome, OutcomeLog};
-use super::{restart, start_with_bucket, wait_served};
+use super::{restart, wait_served};
 use pyralog_simulated::*;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,7 +83,7 @@ fn compaction_keeps_committed_values() {
 #[test]
 fn cold_records_keep_their_outcomes() {
     simulate(|| {
-        let cluster = start_with_bucket(Cluster::plan().pyramids(3).bucket(&Bucket::start()));
+        let cluster = Cluster::plan().pyramids(3).bucket(&Bucket::start()).start();
         let mut log = OutcomeLog::create(&cluster, "events", TIERED).with_value_bytes(VALUE_BYTES);
         let [mut first, mut second] =
             ["first", "second"].map(|id| cluster.transactional_producer(id));
@@ -124,7 +124,7 @@ fn cold_records_keep_their_outcomes() {
 #[test]
 fn a_restored_log_keeps_the_outcomes() {
     simulate(|| {
-        let cluster = start_with_bucket(Cluster::plan().pyramids(3).bucket(&Bucket::start()));
+        let cluster = Cluster::plan().pyramids(3).bucket(&Bucket::start()).start();
         let mut log =
             OutcomeLog::create(&cluster, "events", BACKED_UP).with_value_bytes(VALUE_BYTES);
         let [mut first, mut second] =

@@ -145,7 +145,7 @@ impl SweptConnection {
                 resources: one!(incremental_alter_configs_request::AlterConfigsResource { resource_type: TOPIC, resource_name: text(name),
                     configs: one!(incremental_alter_configs_request::AlterableConfig { name: text("retention.ms"), value: Some(text("1")) }) }) }),
             ApiKey::DescribeTopicPartitions => ask!(DescribeTopicPartitionsRequest {
-                topics: is_named.then(|| one!(describe_topic_partitions_request::TopicRequest { name: text(name) })).unwrap_or_default() }),
+                topics: if is_named { one!(describe_topic_partitions_request::TopicRequest { name: text(name) }) } else { Vec::new() } }),
             ApiKey::ListConfigResources => ask!(ListConfigResourcesRequest { resource_types: Vec::from_iter((version >= 1 && is_named).then_some(TOPIC)) }),
 
             ApiKey::ApiVersions => ask!(ApiVersionsRequest { client_software_name: text("test"), client_software_version: text("1") }),
