@@ -1,4 +1,4 @@
-//! Who the clients of a cluster are: their TLS, their login and their address.
+//! The identity of the clients of a cluster: their TLS, their login and their address.
 //!
 //! ```text
 //! let cluster = Cluster::plan().secure().start();                 // acts as `admin`

@@ -15,7 +15,7 @@
 //! A follower that lacks records which its source has removed gets empty batches and *invented markers*
 //! in their place. An invented marker restores the state of its producer, and always says "abort". So reads
 //! can hide committed records that the follower had before. All of this lies before the *decided start*,
-//! to which the follower moves its own start before it serves clients. Until then, whoever derives lasting
+//! to which the follower moves its own start before it serves clients. Until then, code that derives lasting
 //! data from the log must consult [`PartitionLog::decided_start`].
 
 use super::{LogView, PartitionLog, read_up_to};

@@ -42,7 +42,7 @@ trait ShortRequests {
     fn rows(&self, query: &str) -> Vec<String>;
     /// Waits until `is_done` accepts the rows of a query of `__audit`, which exists only after its first events.
     fn wait_audit(&self, query: &str, is_done: impl Fn(&[String]) -> bool);
-    /// Who these clients are for the first Pyramid, or the status of its refusal.
+    /// The user that the first Pyramid sees in these clients, or the status of its refusal.
     fn principal(&self) -> Result<String, u16>;
     /// Sends a request whose response does not end, and reads it up to the line that has `first`.
     fn open_stream(&self, node: &str, method: &str, path: &str, first: &str) -> OpenResponse;
