@@ -107,7 +107,7 @@ fn the_soak_runs_a_long_test_with_a_seed_of_its_own() {
         "{ended:?}"
     );
     let seed = small.read("long");
-    assert!(ended.stdout.contains(&format!("PYRALOG_SOAK={},", seed.trim())), "{ended:?}");
+    assert!(ended.stdout.contains(&format!("PYRALOG_SOAK={}\n", seed.trim())), "{ended:?}");
 }
 
 #[test]
