@@ -10,6 +10,8 @@ turn, so that a slow minute of the machine affects all of them. MB is 10^6 bytes
 import argparse
 import csv
 import json
+import os
+import signal
 import statistics
 import subprocess
 import sys
@@ -20,9 +22,12 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
 from confluent_kafka import KafkaError, Producer
-from confluent_kafka.admin import AdminClient, NewTopic
-from nodes import TIMEOUT_S, Node, single_node, three_pyramids, wait_until
-from ports import free_port
+from confluent_kafka.admin import AdminClient
+from confluent_kafka.cimpl import NewTopic
+from scenario.checks import TIMEOUT_S, wait_until
+from scenario.cluster import three_pyramids
+from scenario.node import Node, single_node
+from scenario.ports import free_port
 
 QUIET = {"log_level": 0}
 VALUE = bytes(1024)
@@ -200,8 +205,7 @@ def earlier_part(run):
 def create_log(pyramids, name, partitions, copies):
     """The first Pyramid leads all partitions, because the load generator writes to one node."""
     # An earlier release fails here, and does not balance anyway.
-    setting = ["cluster", "set", "auto_balance=off", f"--server=http://{pyramids[0].http}"]
-    subprocess.run([pyramids[0].command[0], *setting], capture_output=True, timeout=TIMEOUT_S)
+    pyramids[0].try_run("cluster", "set", "auto_balance=off")
     nodes = [pyramid.number() for pyramid in pyramids[:copies]]
     admin = AdminClient({"bootstrap.servers": pyramids[0].kafka, **QUIET})
     topic = NewTopic(name, partitions, replica_assignment=[nodes] * partitions)
@@ -353,7 +357,7 @@ def failover_part(run):
             leaders = [state.leader for state in partition_states(pyramids[0], "many")]
             victim = max(pyramids, key=lambda pyramid: leaders.count(pyramid.number()))
             run.note(name, led_by_the_killed_node=leaders.count(victim.number()))
-            victim.process.kill()
+            os.kill(victim.pid, signal.SIGKILL)
             run.note(name, writable_after_a_kill_s=write_to_all(producer, "many", count))
             victim.kill()
             began = time.monotonic()

@@ -21,8 +21,9 @@ from pathlib import Path
 from typing import Any
 
 from confluent_kafka import KafkaError, Message, Producer
-from nodes import TIMEOUT_S, Node, three_pyramids, wait_until
-from ports import free_addresses
+from scenario.checks import TIMEOUT_S, wait_until
+from scenario.cluster import three_pyramids
+from scenario.node import Node
 
 LONG_S = 600
 IDLE_S = 15
@@ -33,7 +34,7 @@ CLIENT = {"enable.idempotence": True, "retry.backoff.ms": 20, "log_level": 0}
 
 
 def command(node: Node, *words: str) -> None:
-    arguments = [node.command[0], *words, f"--server=http://{node.http}"]
+    arguments = [node.binary, *words, f"--server=http://{node.http}"]
     subprocess.run(arguments, check=True, stdout=subprocess.DEVNULL, timeout=LONG_S)
 
 
@@ -120,7 +121,8 @@ def moves(binary: str, folder: str) -> None:
         time.sleep(5)
         load.measure("before the join", lambda: time.sleep(15))
         before = copies(first, "stored")
-        added = Node(binary, folder, "pyramid-4", "pyramid", free_addresses(3), first.obelisk)
+        added = Node(binary, first.folder, "pyramid-4", "pyramid")
+        added.obelisks = first.obelisks
         stack.callback(added.kill)
         added.start()
         timed("the first move", lambda: is_moving(first))
@@ -188,13 +190,9 @@ def keeping_evidence(every: list[Node], asked: list[Node], parent: Path) -> Iter
 
 
 def nodes(binary: str, folder: str, count: int) -> None:
-    addresses = free_addresses(3 * (5 + count))
     roles = ["obelisk"] * 5 + ["pyramid"] * count
-    every = [
-        Node(binary, folder, f"{role}-{at}", role, addresses[3 * at : 3 * at + 3])
-        for at, role in enumerate(roles)
-    ]
-    first, endpoints = every[5], ",".join(node.link for node in every[:5])
+    every = [Node(binary, folder, f"{role}-{at}", role) for at, role in enumerate(roles)]
+    first = every[5]
 
     def has_formed() -> bool:
         are_ready = all(node.is_ready() for node in every)
@@ -214,7 +212,7 @@ def nodes(binary: str, folder: str, count: int) -> None:
         stack.callback(kill_together, every)
         stack.enter_context(keeping_evidence(every, every[5:7], Path(folder).parent))
         for node in every:
-            node.command.append(f"--pharaoh-endpoints={endpoints}")
+            node.obelisks = every[:5]
             node.spawn()
         timed("the cluster", has_formed)
         print(f"5 Obelisks and {count} Pyramids form a cluster in {time.monotonic() - began:.0f} s")

@@ -8,8 +8,6 @@ A schema above 64 KiB must be refused until the last node is upgraded.
 """
 
 import json
-import os
-import subprocess
 import sys
 import tempfile
 import threading
@@ -18,8 +16,10 @@ from functools import partial
 from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
-from nodes import TIMEOUT_S, Node, three_pyramids, wait_until
-from tiering.servers.web import Response, send
+from scenario.checks import TIMEOUT_S, wait_until
+from scenario.cluster import three_pyramids
+from scenario.node import Node
+from scenario.web import Response
 from transactions.upgrade import check_readers, check_upgraded_cluster, prepare
 
 LOG = "upgraded"
@@ -82,23 +82,17 @@ def upgrade(node: Node, binary: str, load: Load) -> float:
     """Returns the longest time without an acknowledgement meanwhile."""
     load.longest_gap_s = 0.0
     node.stop()
-    node.command[0] = binary
-    if node.obelisk:
-        node.environment = {**os.environ, "PYRALOG_PYRAMID_CORES": "8"}
+    node.binary = binary
+    if node.role == "pyramid":
+        node.settings["cores"] = "8"
     node.start()
     time.sleep(1)
     return load.longest_gap_s
 
 
-def create_share_group(pyramid: Node, binary: str) -> subprocess.CompletedProcess[str]:
-    words = ["group", "create", "workers", "--share", f"--server=http://{pyramid.http}"]
-    return subprocess.run([binary, *words], capture_output=True, text=True, timeout=TIMEOUT_S)
-
-
 def create_wide_log(pyramid: Node) -> Response:
     columns = ", ".join(f"question_{number}_{'x' * 120} INT" for number in range(600))
-    body = json.dumps({"name": "survey", "schema": columns}).encode()
-    return send(pyramid.http, "POST", "/v1/logs", body)
+    return pyramid.send("POST", "/v1/logs", {"name": "survey", "schema": columns})
 
 
 def leaders(pyramid: Node) -> list[str]:
@@ -113,8 +107,8 @@ def finish_job(pyramid: Node) -> bool:
     """Returns false if the lock has ended with its leader. Partitions return to a restarted node."""
     before = leaders(pyramid)
     [job] = pyramid.request("/v1/groups/workers/take", {"log": LOG, "wait_ms": 10_000})["records"]
-    body = json.dumps({"receipts": [job["receipt"]]}).encode()
-    response = json.loads(send(pyramid.http, "POST", "/v1/groups/workers/accept", body).body)
+    body = {"receipts": [job["receipt"]]}
+    response = json.loads(pyramid.send("POST", "/v1/groups/workers/accept", body).body)
     if response == {"acknowledged": 1}:
         return True
     assert response["error"]["code"] in ("lock-lost", "timeout"), response
@@ -122,8 +116,9 @@ def finish_job(pyramid: Node) -> bool:
     return False
 
 
-def check_share_group(pyramids: list[Node], binary: str) -> None:
-    wait_until(lambda: create_share_group(pyramids[0], binary).returncode == 0, "a share group")
+def check_share_group(pyramids: list[Node]) -> None:
+    """The wide log has shown that the cluster has its feature level."""
+    pyramids[0].run("group", "create", "workers", "--share")
     for pyramid in pyramids:
         wait_until(partial(finish_job, pyramid), f"a job on {pyramid.name}")
 
@@ -143,7 +138,7 @@ def main(earlier: str, binary: str) -> None:
         load = Load(servers)
         load.start()
         wait_until(lambda: len(load.acknowledged_at) == PARTITIONS, "the first records")
-        gaps_s = [upgrade(pyramids[0].obelisk, binary, load)]
+        gaps_s = [upgrade(pyramids[0].obelisks[0], binary, load)]
         for pyramid in pyramids:
             check_readers(pyramids, ["plain"])
             if pyramid is not pyramids[0]:
@@ -152,9 +147,9 @@ def main(earlier: str, binary: str) -> None:
             gaps_s.append(upgrade(pyramid, binary, load))
         assert (created := create_wide_log(pyramids[0])).status < 300, created
         check_upgraded_cluster(pyramids)
-        check_share_group(pyramids, binary)
+        check_share_group(pyramids)
         for pyramid in pyramids:
-            pyramid.command.append(f"--disks={pyramid.data}-disk")
+            pyramid.flags.append(f"--disks={pyramid.data}-disk")
             gaps_s.append(upgrade(pyramid, binary, load))
         check_new_disks(pyramids)
         load.stopped.set()

@@ -44,12 +44,6 @@ mod clients {
     use super::*;
 
     #[test]
-    #[ignore = "needs Node"]
-    fn each_client_works_through_each_node() {
-        run(python().arg("any_node.py").arg(binary::path()));
-    }
-
-    #[test]
     #[ignore = "needs the Python clients"]
     fn the_checker_of_histories_finds_each_anomaly() {
         run(python().arg("histories/judge_test.py"));
@@ -60,7 +54,7 @@ mod clients {
     fn histories_of_groups_have_no_anomaly() {
         let seeds = seeds(4, 20, 200);
         let mut command = python();
-        command.arg("histories/histories.py").arg(binary::path());
+        command.args(["-m", "histories.histories"]).arg(binary::path());
         command.args(["--seeds".to_owned(), seeds.start.to_string(), seeds.end.to_string()]);
         // The script keeps the folder of a wrong history.
         if let Some(logs) = kept_logs::folder() {

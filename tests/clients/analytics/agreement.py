@@ -9,7 +9,8 @@ from scenario.site import Site
 from transactions.background import repeating
 
 from . import queries
-from .cluster import (
+from .events import Events
+from .postgres import (
     REMOTE_TASKS,
     ROWS_FROM_FILES,
     Connection,
@@ -19,7 +20,6 @@ from .cluster import (
     start,
     wait_for_files,
 )
-from .events import Events
 
 # See `tests/effort`.
 QUERIES = 50 if "PYRALOG_SOAK" in os.environ or os.environ.get("PYRALOG_FULL") == "1" else 15
@@ -41,7 +41,8 @@ def compare(
     assert not surplus and not missing, f"{query}\nsurplus {surplus}\nmissing {missing}"
 
 
-def all_ways_agree(seed: int, site: Site) -> None:
+def all_ways_agree(site: Site) -> None:
+    seed = site.seed
     events = Events(seed, PARTITIONS, 9_000)
     for pyramids in (1, 3):
         cluster = start(site, pyramids, query_distribution_records=DISTRIBUTED_RECORDS)
@@ -86,7 +87,8 @@ class Checker:
         eventually(lambda: self.checked, lambda count: count >= wanted, "further queries")
 
 
-def faults_change_no_result(seed: int, site: Site) -> None:
+def faults_change_no_result(site: Site) -> None:
+    seed = site.seed
     events, cluster = (
         Events(seed, PARTITIONS, 25_000),
         start(site, 3, query_distribution_records=DISTRIBUTED_RECORDS),
@@ -96,14 +98,18 @@ def faults_change_no_result(seed: int, site: Site) -> None:
     wait_for_files(log, 4_000)
     asked, *others = Random(seed).sample(cluster.running(), 3)
     checker = Checker(seed, events, connect(asked))
-    with repeating(0.3, lambda: events.append(150), log.wake_cleanup), repeating(0, checker.check):
-        for node in others:
+    with cluster.expecting_outages():
+        with (
+            repeating(0.3, lambda: events.append(150), log.wake_cleanup),
+            repeating(0, checker.check),
+        ):
+            for node in others:
+                checker.wait_for_queries()
+                cluster.kill(node.name)
+                checker.wait_for_queries()
+                cluster.start_pyramids(node.name)
+                log.wait_in_sync()
             checker.wait_for_queries()
-            cluster.kill(node.name)
-            checker.wait_for_queries()
-            cluster.start(node.name)
-            log.wait_in_sync()
-        checker.wait_for_queries()
     assert (
         checker.log_start > 0
         and asked.metric(ROWS_FROM_FILES) > 0

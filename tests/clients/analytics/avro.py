@@ -7,15 +7,14 @@ from decimal import Decimal
 from typing import Any
 
 import fastavro
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.log import Log
 from scenario.site import Site
-from tiering.log import Log
 from tiering.servers.folder import Folder
 from transactions.clients import idempotent_producer
 
-from .cluster import ROWS_FROM_FILES, connect, rows, start
 from .hostile import cap_memory
+from .postgres import ROWS_FROM_FILES, connect, rows, start
 from .storage import read_table
 
 
@@ -82,11 +81,9 @@ def values_are_read_with_their_schemas(site: Site) -> None:
     first, second = record("Order", **FIELDS), record("Order", note="string", **FIELDS)
     register("place", 1, PLACE)
     register("orders-value", 2, first)
-    assert (
-        "no subject" in cluster.run_once("log", "create", "orders", "--schema-from=orders").stderr
-    )
+    assert "no subject" in cluster.try_run("log", "create", "orders", "--schema-from=orders").stderr
     flags = ["--partitions=1", "--schema-from=orders-value", "--set=pyralog.iceberg=true"]
-    assert "__deleted has no column" in cluster.run_once("log", "create", "orders", *flags).stderr
+    assert "__deleted has no column" in cluster.try_run("log", "create", "orders", *flags).stderr
     append("orders", [framed(3, second), *[framed(2, first)] * 5_000])
 
     connection = connect(node)

@@ -8,14 +8,14 @@ from decimal import Decimal
 import asyncpg
 import psycopg
 import psycopg2
-from nodes import TIMEOUT_S, Node
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
+from scenario.node import Node
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 from transactions.clients import idempotent_producer
 
-from .cluster import connect, fails, rows, start, url
+from .postgres import connect, fails, rows, start, url
 
 VALUES = [
     *[None, True, -32_768, 2**31 - 1, -(2**63), 0.1, 1e300, float("-inf")],

@@ -10,10 +10,9 @@ from typing import Any
 import duckdb
 import pyarrow
 from confluent_kafka import KafkaError
-from nodes import TIMEOUT_S
-from scenario.checks import equal
-from tiering.cluster import Cluster
-from tiering.log import Log
+from scenario.checks import TIMEOUT_S, equal
+from scenario.cluster import Cluster
+from scenario.log import Log
 from transactions.clients import idempotent_producer
 
 SCHEMA = (

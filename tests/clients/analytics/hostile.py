@@ -4,14 +4,13 @@ import resource
 import socket
 import struct
 from contextlib import suppress
-from pathlib import Path
 from random import Random
 
-from nodes import TIMEOUT_S, Node
-from scenario.checks import equal
+from scenario.checks import TIMEOUT_S, equal
+from scenario.node import Node
 from scenario.site import Site
 
-from .cluster import address, connect, fails, rows, start
+from .postgres import address, connect, fails, rows, start
 
 MUTATIONS = 1_500
 SESSIONS_MAX = 256
@@ -34,8 +33,7 @@ END = message(b"X", b"")
 
 def cap_memory(node: Node) -> None:
     """An allocation of 512 MiB more would end the node, even if its pages were never touched."""
-    data_kb = int(Path(f"/proc/{node.pid}/status").read_text().split("VmData:")[1].split()[0])
-    limit = data_kb * 1024 + (512 << 20)
+    limit = node.memory_bytes("VmData") + (512 << 20)
     resource.prlimit(node.pid, resource.RLIMIT_DATA, (limit, limit))
 
 

@@ -9,17 +9,16 @@ from typing import Any
 
 import duckdb
 import pyarrow.parquet
-from nodes import TIMEOUT_S
 from pyiceberg.manifest import ManifestEntryStatus
 from pyiceberg.table import StaticTable
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.log import TIERED, Log
 from scenario.site import Site
-from tiering.log import TIERED, Log
 from tiering.servers.folder import Folder
-from transactions.clients import repeat, transactional_producer
+from transactions.clients import transactional_producer
 
-from .cluster import start, wait_for_files
 from .events import Events
+from .postgres import start, wait_for_files
 from .storage import read_table
 
 PARTITIONS, STEP = 2, 50
@@ -107,7 +106,7 @@ def snapshots_have_whole_transactions(site: Site) -> None:
         equal(producer.flush(TIMEOUT_S), 0)
         sent[ids[at]] += 1
         if (end := random.randrange(12)) < 3:
-            repeat(producer.commit_transaction if end else producer.abort_transaction)
+            (producer.commit_transaction if end else producer.abort_transaction)(TIMEOUT_S)
             committed.update({ids[at]: sent[ids[at]]} if end else {})
             del ids[at]
         if step == 100:
@@ -116,7 +115,7 @@ def snapshots_have_whole_transactions(site: Site) -> None:
             wait_for_table(location, sum(committed.values()))
     wait_for_table(location, sum(committed.values()))
     for at in ids:
-        repeat(producers[at].abort_transaction)
+        producers[at].abort_transaction(TIMEOUT_S)
 
     def paths() -> list[str]:
         return list(StaticTable.from_metadata(location).inspect.files()["file_path"].to_pylist())

@@ -1,17 +1,16 @@
 """libpq logs in to a secure node with a password, a token and a certificate."""
 
 import psycopg
-from nodes import TIMEOUT_S
-from scenario.checks import equal
+from scenario.checks import TIMEOUT_S, equal
+from scenario.secure import PASSWORD, SecureCluster
 from scenario.site import Site
-from security.cluster import PASSWORD, Cluster
 from security.identities import certificate
 
-from .cluster import Connection, fails, rows
+from .postgres import Connection, fails, rows
 
 
 def libpq_logs_in(site: Site) -> None:
-    cluster = Cluster(site, sql_addr="10.0.0.1:5433", tls_client_ca_file="clients.pem")
+    cluster = SecureCluster(site, sql_addr="10.0.0.1:5433", tls_client_ca_file="clients.pem")
     certificate("clients", "authority")
     cluster.start()
     cluster.run("log", "create", "salaries", "--schema=n BIGINT")

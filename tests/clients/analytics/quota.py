@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from nodes import Node
+from scenario.node import Node
 
 ROOT = Path("/sys/fs/cgroup")
 # A process that has used its share waits for the next period. Other nodes must not consider it dead.

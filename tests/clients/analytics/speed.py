@@ -15,15 +15,14 @@ from pathlib import Path
 from statistics import median
 
 import duckdb
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
-from tiering.servers.web import send
+from scenario.web import send
 
 from .agreement import compare
-from .cluster import REMOTE_TASKS, connect, rows, start
+from .postgres import REMOTE_TASKS, connect, rows, start
 from .quota import cpu_quota
 
 DATA = Path(__file__).parents[3] / "examples/data"

@@ -9,8 +9,8 @@ from scenario.site import Site
 from tiering.servers.folder import Folder
 
 from .agreement import compare
-from .cluster import start
 from .events import SCHEMA, Events
+from .postgres import start
 
 COLUMNS = "_offset, _key, rising, small, ratio, price, city, paid, due, seen, detail"
 
@@ -49,6 +49,7 @@ def a_log_is_an_iceberg_table(site: Site) -> None:
     events.append(300)
     equal(check()["_headers"][0].as_py(), [{"key": "source", "value": b"test"}])
     cluster.kill(log.leader())
+    cluster.wait_for_leaders()
     events.append(300)
     check()
     cluster.run("log", "alter", "events", f"--schema={SCHEMA}, extra INTEGER")

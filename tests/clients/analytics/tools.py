@@ -6,13 +6,13 @@ import adbc_driver_postgresql.dbapi as adbc
 import connectorx
 import pandas
 import sqlalchemy
-from nodes import TIMEOUT_S, Node
-from scenario.checks import equal
+from scenario.checks import TIMEOUT_S, equal
+from scenario.log import Log
+from scenario.node import Node
 from scenario.site import Site
-from tiering.log import Log
 
-from .cluster import connect, rows, start, url
 from .events import Events
+from .postgres import connect, rows, start, url
 
 RECORDS = 120
 

@@ -15,10 +15,10 @@ from pathlib import Path
 
 import duckdb
 from scenario.checks import equal, eventually
+from scenario.cluster import Cluster
 from scenario.site import Site
-from tiering.cluster import Cluster
 
-from .cluster import REPEATED_TASKS, Row, connect, rows, start
+from .postgres import REPEATED_TASKS, Row, connect, rows, start
 from .quota import cpu_quota
 from .speed import BEHIND, QUOTA_PERCENT, growth, medians, processor_s, report
 

@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from multiprocessing import get_context
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from nodes import TIMEOUT_S, three_pyramids
+from scenario.checks import TIMEOUT_S
+from scenario.cluster import three_pyramids
 
 from .control import ControlSample, sample_machine
 from .run import Log, Run, temporary_log

@@ -1,8 +1,7 @@
 """Three copies with slow syncs, and with a delay between the nodes."""
 
-import os
-
-from nodes import Node, three_pyramids
+from scenario.cluster import three_pyramids
+from scenario.node import Node
 
 from .delaying_proxy import DelayingProxy
 from .run import BATCHES, SINGLE, Run, temporary_log
@@ -10,7 +9,7 @@ from .run import BATCHES, SINGLE, Run, temporary_log
 
 def slow_syncs(run: Run) -> None:
     def prepare(pyramid: Node) -> None:
-        pyramid.environment = run.preloading("slow_sync")
+        pyramid.variables = run.preloading("slow_sync")
 
     with (
         three_pyramids(run.binary, run.folder, prepare) as pyramids,
@@ -34,11 +33,7 @@ def slow_links(run: Run) -> None:
 
     def prepare(pyramid: Node) -> None:
         proxy.forward_to(pyramid.link)
-        pyramid.environment = {
-            **os.environ,
-            "PYRALOG_PYRAMID_ADVERTISED_HOST": proxy.host,
-            "PYRALOG_PYRAMID_ADVERTISED_ADDR": pyramid.kafka,
-        }
+        pyramid.settings = {"advertised_host": proxy.host, "advertised_addr": pyramid.kafka}
 
     def rate(delay_ms: int) -> float:
         proxy.delay_s, proxy.forwarded_bytes = delay_ms / 1000, 0

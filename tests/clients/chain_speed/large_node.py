@@ -9,8 +9,8 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 from crc32c import crc32c
-from nodes import TIMEOUT_S, Node, single_node, wait_until
-from ports import free_addresses
+from scenario.checks import TIMEOUT_S, wait_until
+from scenario.node import Node, single_node
 
 from .run import Log, Run, temporary_log
 
@@ -44,7 +44,7 @@ def slow_reads(run: Run) -> None:
         log = filled_log(run, node, CONSUMERS, 64)
 
         def rate(cores: int) -> float:
-            node.environment = run.preloading("slow_read") | {"PYRALOG_PYRAMID_CORES": str(cores)}
+            node.variables, node.settings = run.preloading("slow_read"), {"cores": str(cores)}
             node.start()
             megabytes = run.bench("consume", log, flags)["megabytes_per_second"]
             node.stop()
@@ -78,14 +78,14 @@ def slow_disks(run: Run) -> None:
 
     def rate(disks: int) -> float:
         with tempfile.TemporaryDirectory(dir=run.folder) as folder:
-            node = Node(run.binary, folder, "disk-0", "obelisk,pyramid", free_addresses(3))
+            node = Node(run.binary, folder, "disk-0", "obelisk,pyramid")
             further = ",".join(f"{folder}/disk-{number}" for number in range(1, disks))
-            node.command += [f"--disks={further}"] if further else []
+            node.flags = [f"--disks={further}"] if further else []
             try:
                 # The first start writes the files of the WALs.
                 with temporary_log(node.start().kafka, 1, 64) as log:
                     node.stop()
-                    node.environment = run.preloading("slow_disks")
+                    node.variables = run.preloading("slow_disks")
                     node.start()
                     megabytes = produced_megabytes_per_second(log, 64, run.seconds)
             finally:
@@ -107,8 +107,8 @@ def many_cores(run: Run) -> None:
 
     def microseconds(cores: int) -> float:
         with tempfile.TemporaryDirectory(dir=run.folder) as folder:
-            node = Node(run.binary, folder, "node", "obelisk,pyramid", free_addresses(3))
-            node.environment = {**os.environ, "PYRALOG_PYRAMID_CORES": str(cores)}
+            node = Node(run.binary, folder, "node", "obelisk,pyramid")
+            node.settings["cores"] = str(cores)
             try:
                 with temporary_log(node.start().kafka, 1, 64) as log:
                     records, times = run.bench("produce", log, flags)["records"], thread_times(node)
@@ -168,7 +168,7 @@ def cold_start(run: Run) -> None:
         [log] = {path.parent for path in node.data.glob(f"pyramid/logs/*/{PARTITIONS - 1}")}
         for number, end in enumerate(real_ends):
             add_sparse_segments(log / str(number), int(store, 16).to_bytes(16, "little"), end)
-        node.environment = {**os.environ, "PYRALOG_PYRAMID_COLUMN_FILES": "false"}
+        node.settings["column_files"] = "false"
         for _ in run.rounds:
             os.sync()
             Path("/proc/sys/vm/drop_caches").write_text("3")

@@ -9,7 +9,8 @@ from contextlib import ExitStack
 from multiprocessing import get_context
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from nodes import TIMEOUT_S, three_pyramids
+from scenario.checks import TIMEOUT_S
+from scenario.cluster import three_pyramids
 
 from .run import Log, Run, temporary_log
 

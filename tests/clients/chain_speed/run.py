@@ -14,7 +14,7 @@ from typing import Any
 
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
-from nodes import TIMEOUT_S, wait_until
+from scenario.checks import TIMEOUT_S, wait_until
 
 SINGLE = ["--batch-bytes=1024", "--in-flight=1", "--seconds=2"]
 SMALL_BATCHES = ["--batch-bytes=16384", "--connections=4", "--in-flight=5", "--seconds=2"]
@@ -67,12 +67,12 @@ class Run:
         )
 
     def preloading(self, name: str) -> dict[str, str]:
-        """An environment with one of the C libraries of this folder."""
+        """The variable that loads one of the C libraries of this folder."""
         library, source = self.folder / f"{name}.so", Path(__file__).with_name(f"{name}.c")
         subprocess.run(
             ["cc", "-shared", "-fPIC", "-Wall", "-Werror", "-o", library, source], check=True
         )
-        return {**os.environ, "LD_PRELOAD": str(library)}
+        return {"LD_PRELOAD": str(library)}
 
     def note(self, name: str, figure: float) -> float:
         self.figures.setdefault(name, []).append(figure)

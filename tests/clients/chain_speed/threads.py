@@ -5,7 +5,8 @@ from collections import Counter
 from contextlib import suppress
 from pathlib import Path
 
-from nodes import Node, three_pyramids
+from scenario.cluster import three_pyramids
+from scenario.node import Node
 
 from .run import BATCHES, SMALL_BATCHES, Run, temporary_log
 

@@ -1,29 +1,17 @@
 """Runs the web console in headless Chromium, against real nodes."""
 
-from scenario.runner import main
-
-from . import (
-    access,
-    backups,
-    failover,
-    logins,
-    markup,
-    mirrors,
-    queues,
-    schemas,
-    tour,
-)
+from scenario.runner import Scenario, main
 
 SCENARIOS = {
-    "tour": tour.each_view_does_its_job,
-    "failover": failover.the_page_shows_a_failover,
-    "markup": markup.text_stays_text,
-    "logins": logins.users_see_what_they_may,
-    "access": access.changes_reach_the_node,
-    "mirrors": mirrors.the_view_shows_progress_and_errors,
-    "schemas": schemas.subjects_and_values_are_shown,
-    "queues": queues.a_worker_sees_and_retries_its_queue,
-    "backups": backups.the_view_shows_points_and_errors,
+    "tour": Scenario(".tour.each_view_does_its_job"),
+    "failover": Scenario(".failover.the_page_shows_a_failover"),
+    "markup": Scenario(".markup.text_stays_text"),
+    "logins": Scenario(".logins.users_see_what_they_may"),
+    "access": Scenario(".access.changes_reach_the_node"),
+    "mirrors": Scenario(".mirrors.the_view_shows_progress_and_errors"),
+    "schemas": Scenario(".schemas.subjects_and_values_are_shown"),
+    "queues": Scenario(".queues.a_worker_sees_and_retries_its_queue"),
+    "backups": Scenario(".backups.the_view_shows_points_and_errors"),
 }
 
 if __name__ == "__main__":

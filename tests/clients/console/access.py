@@ -2,8 +2,8 @@
 
 from playwright.sync_api import Page, expect
 from scenario.checks import equal, eventually
+from scenario.secure import PASSWORD, SecureCluster, basic
 from scenario.site import Site
-from security.cluster import PASSWORD, Cluster, basic
 
 from .browser import fill, follow, open_console, press, shows, visit
 from .markup import MARKUP
@@ -13,7 +13,7 @@ GROUP_SHOWN = rf"{MARKUP}'\u202e"
 
 
 def changes_reach_the_node(site: Site) -> None:
-    cluster = Cluster(site, insecure="true").start()
+    cluster = SecureCluster(site, insecure="true").start()
     with open_console("http://10.0.0.1:8080/#/access/audit") as page:
         shows(page, "There is no audit log yet")
         follow(page, "Users")
@@ -40,7 +40,7 @@ def submit(page: Page, button: str) -> None:
     expect(page.locator("dialog")).to_have_count(0)
 
 
-def create_user(page: Page, cluster: Cluster) -> None:
+def create_user(page: Page, cluster: SecureCluster) -> None:
     def login_status(password: str) -> int:
         return cluster.open(basic("shop", password), "GET", "/v1/login").status
 
@@ -61,7 +61,7 @@ def create_user(page: Page, cluster: Cluster) -> None:
     equal([login_status(generated), login_status(PASSWORD)], [401, 200])
 
 
-def change_rules(page: Page, cluster: Cluster) -> None:
+def change_rules(page: Page, cluster: SecureCluster) -> None:
     follow(page, "Show rules")
     press(page, "Add rules")
     fill(page, name="orders*")
@@ -85,11 +85,11 @@ def change_rules(page: Page, cluster: Cluster) -> None:
     equal(listed(cluster, "rules"), [grant])
 
 
-def listed(cluster: Cluster, collection: str) -> list[list[object]]:
+def listed(cluster: SecureCluster, collection: str) -> list[list[object]]:
     return [list(entry.values()) for entry in cluster.get(f"/v1/{collection}")[collection]]
 
 
-def change_quotas(page: Page, cluster: Cluster) -> None:
+def change_quotas(page: Page, cluster: SecureCluster) -> None:
     follow(page, "Quotas")
     for typed, user in [("shop", "shop"), ("*", None)]:
         press(page, "Set quota")
@@ -108,7 +108,7 @@ def change_quotas(page: Page, cluster: Cluster) -> None:
         shows(page, "There is no quota")
 
 
-def search_audit_log(page: Page, cluster: Cluster) -> None:
+def search_audit_log(page: Page, cluster: SecureCluster) -> None:
     query = "SELECT resource FROM __audit"
     eventually(
         lambda: cluster.try_run("sql", "-o", "csv", query).stdout,
@@ -126,7 +126,7 @@ def search_audit_log(page: Page, cluster: Cluster) -> None:
     expect(page.locator("tbody .badge")).to_have_text(["denied"])
 
 
-def visit_without_rights(page: Page, cluster: Cluster) -> None:
+def visit_without_rights(page: Page, cluster: SecureCluster) -> None:
     cluster.add_user("guest")
     press(page, "Log out")
     press(page, "Log in")

@@ -3,17 +3,17 @@
 from datetime import UTC, datetime
 
 from playwright.sync_api import expect
+from scenario.cluster import Cluster
+from scenario.log import BACKED_UP
 from scenario.site import Site
-from tiering.cluster import Cluster
 from tiering.known_log import KnownLog
-from tiering.log import BACKED_UP
 from tiering.servers.proxy import Proxy, throttled
 
 from .browser import card, open_console, shows
 
 
 def the_view_shows_points_and_errors(site: Site) -> None:
-    cluster = Cluster(site, proxy := Proxy(site.folder), tier_interval="1h")
+    cluster = Cluster(site, 1, proxy := Proxy(site.folder), tier_interval="1h").start()
     log = KnownLog(cluster, "rides").create(BACKED_UP)
     cluster.run("backup", "now")
     log.write(7)
@@ -28,5 +28,5 @@ def the_view_shows_points_and_errors(site: Site) -> None:
         expect(card(page, "Restore points")).to_contain_text(f"{point:%F %T.%f}"[:-3])
 
         proxy.fault = throttled
-        cluster.request_once("POST", "/v1/backup/upload")
+        cluster.try_request("POST", "/v1/backup/upload")
         shows(page, "SlowDown")

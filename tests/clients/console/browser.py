@@ -6,9 +6,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from traceback import extract_tb
 
-from nodes import TIMEOUT_S
 from playwright.sync_api import Locator, Page, expect, sync_playwright
-from scenario.checks import equal, note
+from scenario.checks import TIMEOUT_S, equal, note
 
 REPORT_VIOLATIONS = "addEventListener('securitypolicyviolation', (event) => reportError(new Error(event.violatedDirective)))"
 

@@ -3,10 +3,9 @@
 from collections.abc import Iterable
 from typing import Any
 
-from nodes import TIMEOUT_S
-from scenario.checks import equal
-from tiering.cluster import Cluster
-from tiering.log import Log
+from scenario.checks import TIMEOUT_S, equal
+from scenario.cluster import Cluster
+from scenario.log import Log
 from transactions.clients import idempotent_producer
 
 # 2030-01-01 in UTC.

@@ -3,9 +3,9 @@
 import re
 
 from playwright.sync_api import Page, expect
+from scenario.cluster import Cluster
+from scenario.log import TIERED, Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import TIERED, Log
 from tiering.servers.folder import Folder
 
 from .browser import card, open_console, shows, values, visit
@@ -13,7 +13,7 @@ from .data import append
 
 
 def the_page_shows_a_failover(site: Site) -> None:
-    cluster = Cluster(site, Folder(site.folder), 3)
+    cluster = Cluster(site, 3, Folder(site.folder)).start()
     log = Log(cluster, "events").create(TIERED, partitions=3)
     leader = log.partitions()[0]["leader"]
     own = next(node for node in cluster.running() if node.name != leader)
@@ -27,7 +27,7 @@ def the_page_shows_a_failover(site: Site) -> None:
         shows(page, f"The connection to {own.name} is lost")
         shows(page, "Open on pyramid-")
         append(log, [{"value": "meanwhile"}])
-        cluster.start(own.name)
+        cluster.start_pyramids(own.name)
         expect(values(page)).to_have_text(["meanwhile", "before"])
         expect(page.get_by_role("alert")).to_have_count(0)
         visit(page, "")
@@ -45,7 +45,7 @@ def lose_leader(page: Page, cluster: Cluster, leader: str) -> None:
     expect(page.get_by_title(f"events/0 on {leader}: down")).to_be_visible()
     expect(page.get_by_title(re.compile(r"events\/0 on .*: leader"))).to_be_visible()
     expect(card(page, "Events")).to_contain_text("took the lead")
-    cluster.start(leader)
+    cluster.start_pyramids(leader)
     expect(card(page, "Events")).to_contain_text("All copies are in sync again")
     shows(page, "The cluster is healthy")
 

@@ -2,15 +2,15 @@
 
 from playwright.sync_api import expect
 from scenario.checks import equal
+from scenario.secure import PASSWORD, SecureCluster
 from scenario.site import Site
-from security.cluster import PASSWORD, Cluster
-from tiering.servers.web import send
+from scenario.web import send
 
 from .browser import fill, follow, open_console, press, run_query, shows, values, visit
 
 
 def users_see_what_they_may(site: Site) -> None:
-    cluster = Cluster(site).start()
+    cluster = SecureCluster(site).start()
     for log in ("orders", "salaries"):
         cluster.run("produce", log, "--create", stdin=f"one of the {log}")
     cluster.add_user("reader", "--consume --log=orders")

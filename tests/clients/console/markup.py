@@ -9,9 +9,9 @@ from urllib.parse import quote
 from confluent_kafka import Consumer
 from playwright.sync_api import Page, expect
 from scenario.checks import equal
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 from transactions.clients import settings
 
 from .browser import card, download_csv, open_console, press, run_query, shows, visit
@@ -27,7 +27,7 @@ ATTACKS = {
 
 
 def text_stays_text(site: Site) -> None:
-    cluster = Cluster(site, None)
+    cluster = Cluster(site).start()
     log = Log(cluster, "events").create({})
     value = f'{{"{MARKUP}": 12345678901234567890.10, "file": "\u202egpj.exe"}}'
     append(log, [{"key": MARKUP, "value": value, "headers": [(MARKUP, MARKUP)]}])

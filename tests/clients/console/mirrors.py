@@ -11,7 +11,7 @@ from .browser import card, open_console, shows
 def the_view_shows_progress_and_errors(site: Site) -> None:
     broker = ScriptedBroker({"orders": [partition := Partition([Batch(range(5))])]})
     broker.cluster = "<b>old</b>"
-    new = Mirror(site, broker.address)
+    new = Mirror(site, broker.address).start()
     with open_console(f"http://{new.running()[0].http}/#/mirrors") as page:
         shows(page, "The cluster has no mirror")
         new.mirror("create", "--groups=")

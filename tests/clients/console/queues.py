@@ -3,14 +3,14 @@
 import json
 
 from playwright.sync_api import expect
+from scenario.secure import PASSWORD, SecureCluster
 from scenario.site import Site
-from security.cluster import PASSWORD, Cluster
 
 from .browser import card, fill, open_console, press, shows
 
 
 def a_worker_sees_and_retries_its_queue(site: Site) -> None:
-    cluster = Cluster(site).start()
+    cluster = SecureCluster(site).start()
     cluster.run("produce", "jobs", "--create", stdin="a\nb\n")
     cluster.run("group", "create", "g", "--share", "--dead-letters=dead")
     cluster.add_user("worker", "--consume --log=jobs --group=g")

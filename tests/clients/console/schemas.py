@@ -1,15 +1,15 @@
 """The console shows subjects, versions and decoded values."""
 
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
 from schemas.registry import framed, record, register, write
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 from .browser import open_console, shows
 
 
 def subjects_and_values_are_shown(site: Site) -> None:
-    cluster = Cluster(site, None)
+    cluster = Cluster(site).start()
     ids = [register(cluster, "%3Cb%3Eorders", record(field)) for field in ["older", "newer"]]
     Log(cluster, "orders").create({})
     write(cluster, "orders", framed(ids[0], 41))

@@ -10,9 +10,9 @@ from statistics import median
 from threading import Event, Thread
 
 from playwright.sync_api import Page
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 from .browser import open_console, visit
 
@@ -93,12 +93,12 @@ def produce(cluster: Cluster, stop: Event) -> None:
 
 def main(site: Site, seconds: float) -> None:
     print("10,000 partitions")
-    cluster = Cluster(site, None, 3)
+    cluster = Cluster(site, 3).start()
     Log(cluster, "events").create({}, partitions=10_000)
     measure(cluster, ["", "logs", "logs/events?follow=1", "groups/readers", "actors"], seconds)
     cluster.destroy()
     print("a busy log")
-    cluster, stop = Cluster(site, None, 3), Event()
+    cluster, stop = Cluster(site, 3).start(), Event()
     Log(cluster, "events").create({}, partitions=6)
     (producer := Thread(target=produce, args=(cluster, stop), daemon=True)).start()
     measure(cluster, ["", "logs/events?follow=1"], seconds)

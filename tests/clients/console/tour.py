@@ -4,9 +4,9 @@ import re
 
 from playwright.sync_api import Page, expect
 from scenario.checks import equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 from .browser import (
     card,
@@ -58,7 +58,7 @@ def documents(numbers: range) -> list[str]:
 
 
 def each_view_does_its_job(site: Site) -> None:
-    cluster = Cluster(site, None, 3)
+    cluster = Cluster(site, 3).start()
     log = Log(cluster, "events")
     with open_console(f"http://{cluster.running()[0].http}/#/logs") as page:
         create_by_keyboard(page)
@@ -244,7 +244,7 @@ def drop_what_waits(page: Page, cluster: Cluster) -> None:
     expect(page.get_by_role("button", name="Drop")).to_have_count(2)
     cluster.run("actors", "retry", "desk.clerk/a b")
     equal(cluster.run("actors", "drop", "desk.clerk/a b", rows[1][0]), "dropped 1 item\n")
-    refused = cluster.run_once("actors", "drop", "desk.clerk/a b", rows[3][0])
+    refused = cluster.try_run("actors", "drop", "desk.clerk/a b", rows[3][0])
     assert refused.returncode and "while it is delayed" in refused.stderr, refused
     equal(cluster.run("actors", "drop", "desk.clerk/a b", "--all=timers"), "dropped 1 item\n")
     equal(waiting(), rows[3:])

@@ -1,14 +1,12 @@
 """Runs scenarios of the consumer protocol (KIP-848) with real clients and nodes."""
 
-from scenario.runner import main
-
-from . import joining, migration, patterns
+from scenario.runner import Scenario, main
 
 SCENARIOS = {
-    "migration": migration.protocol_changes_under_kills,
-    "patterns": patterns.patterns_follow_logs_and_rules,
-    "joining": joining.others_read_while_a_member_joins,
-    "static-member": joining.a_static_member_restarts_alone,
+    "migration": Scenario(".migration.protocol_changes_under_kills"),
+    "patterns": Scenario(".patterns.patterns_follow_logs_and_rules"),
+    "joining": Scenario(".joining.others_read_while_a_member_joins"),
+    "static-member": Scenario(".joining.a_static_member_restarts_alone"),
 }
 
 if __name__ == "__main__":

@@ -1,7 +1,6 @@
 """The members of a group in processes of their own, and the checks of their events."""
 
 import json
-import os
 import shutil
 import subprocess
 import sys
@@ -9,11 +8,13 @@ import time
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually, note
+from scenario.checks import TIMEOUT_S, equal, eventually, note
+from scenario.javascript import link_packages
 from scenario.site import Site
 
 GROUP, LOG = "readers", "events"
+# The keys of `[pyramid]` for quick rebalances. No session ends before the limit against hangs.
+NODE_SETTINGS = {"group_heartbeat_interval": "300ms", "group_session_timeout": "300s"}
 CONSUMER: dict[str, Any] = {"group.protocol": "consumer"}
 
 
@@ -75,8 +76,7 @@ class Group:
         self.hold = self.folder / "hold"
         self.members: list[Member] = []
         self.folder.mkdir()
-        modules = Path(os.environ["CARGO_TARGET_DIR"]) / "clients-node/node_modules"
-        (self.folder / "node_modules").symlink_to(modules)
+        link_packages(self.folder)
         shutil.copy(Path(__file__).with_name("member.mjs"), self.folder)
 
     def add_confluent(self, own: dict[str, Any] = CONSUMER, subscription: str = LOG) -> Member:

@@ -5,16 +5,16 @@ from itertools import pairwise
 
 from confluent_kafka import ConsumerGroupType
 from confluent_kafka.admin import AdminClient
-from nodes import TIMEOUT_S, Node, single_node
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.node import Node, single_node
 from scenario.site import Site
 
-from .cluster import Writer, prepare_nodes, run
-from .group import CONSUMER, GROUP, LOG, Group, Member
+from .group import CONSUMER, GROUP, LOG, NODE_SETTINGS, Group, Member
+from .writer import Writer
 
 
 def others_read_while_a_member_joins(site: Site) -> None:
-    with single_node(site.binary, prepare_nodes(site)) as node:
+    with single_node(site.binary, site.folder, **NODE_SETTINGS) as node:
         writer, group = Writer([node], 4), Group(site, node.kafka)
         first = [group.add_confluent(), group.add_confluent()]
         group.wait_for_shares(2, 2)
@@ -30,7 +30,7 @@ def others_read_while_a_member_joins(site: Site) -> None:
         for member in (confluent, platformatic):
             member.wait_for_records(20)
         equal(newcomer.partitions(), [])
-        assert "Reconciling, consumer protocol" in run(node, "group", "describe", GROUP)
+        assert "Reconciling, consumer protocol" in node.run("group", "describe", GROUP)
         group.hold.unlink()
         newcomer.wait_for_records(1)
         for name, member in [("confluent-kafka", confluent), ("@platformatic/kafka", platformatic)]:
@@ -66,7 +66,7 @@ def check_tools(node: Node, group: Group) -> None:
 
 
 def a_static_member_restarts_alone(site: Site) -> None:
-    with single_node(site.binary, prepare_nodes(site)) as node:
+    with single_node(site.binary, site.folder, **NODE_SETTINGS) as node:
         writer, group = Writer([node], 4), Group(site, node.kafka)
         settings = {**CONSUMER, "group.remote.assignor": "range"}
 

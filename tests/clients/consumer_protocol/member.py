@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 from confluent_kafka import Consumer, TopicPartition
-from nodes import wait_until
+from scenario.checks import wait_until
 
 
 def report(kind: str, text: str, offset: int | None = None) -> None:

@@ -1,12 +1,13 @@
 """A running group changes to the consumer protocol and back, while members and nodes are killed."""
 
 from confluent_kafka.admin import AdminClient
-from nodes import TIMEOUT_S, Node, three_pyramids
-from scenario.checks import eventually, note
+from scenario.checks import TIMEOUT_S, eventually, note
+from scenario.cluster import EXIT_RETRY, three_pyramids
+from scenario.node import Node, output_of
 from scenario.site import Site
 
-from .cluster import Writer, prepare_nodes, run
-from .group import GROUP, Group
+from .group import GROUP, NODE_SETTINGS, Group
+from .writer import Writer
 
 SESSION_S = 8
 CLASSIC = {"session.timeout.ms": SESSION_S * 1000, "heartbeat.interval.ms": 300}
@@ -15,7 +16,10 @@ EAGER = {**CLASSIC, "partition.assignment.strategy": "range"}
 
 
 def protocol_changes_under_kills(site: Site) -> None:
-    with three_pyramids(site.binary, prepare_nodes(site, SESSION_S)) as nodes:
+    def prepare(node: Node) -> None:
+        node.settings = {**NODE_SETTINGS, "group_session_timeout": f"{SESSION_S}s"}
+
+    with three_pyramids(site.binary, site.folder, prepare) as nodes:
         writer, group = Writer(nodes, 6), Group(site, ",".join(node.kafka for node in nodes))
         old = [group.add_confluent(COOPERATIVE) for _ in range(2)]
         group.wait_for_shares(3, 3)
@@ -54,17 +58,23 @@ def protocol_changes_under_kills(site: Site) -> None:
         assert all(event.offset for event in last.events("read")), "the offsets were lost"
 
 
+def sql(node: Node, query: str) -> list[str] | None:
+    """None after an error that says to try again: partitions return to a restarted node."""
+    ended = node.try_run("sql", "-o", "csv", query)
+    return None if ended.returncode == EXIT_RETRY else output_of(ended).splitlines()[1:]
+
+
 def wait_for_row(nodes: list[Node], row: str) -> None:
     """Asks every node, because the others get the type from the coordinator."""
-    query = ["sql", "-o", "csv", "SELECT group_type, state, members FROM sys.groups"]
+    query = "SELECT group_type, state, members FROM sys.groups"
     for node in nodes:
-        eventually(lambda: run(node, *query).splitlines()[1:], lambda rows: rows == [row], row)
+        eventually(lambda: sql(node, query), lambda rows: rows == [row], row)
 
 
 def kill_coordinator(nodes: list[Node], group: Group) -> Node:
     """Waits first until all replicas are in sync, so that another node can take over."""
-    query = ["sql", "-o", "csv", "SELECT count(*) FROM sys.replicas WHERE NOT in_sync"]
-    eventually(lambda: run(nodes[0], *query).split()[1], lambda count: count == "0", "the replicas")
+    query = "SELECT count(*) FROM sys.replicas WHERE NOT in_sync"
+    eventually(lambda: sql(nodes[0], query), lambda rows: rows == ["0"], "the replicas")
     admin = AdminClient({"bootstrap.servers": group.servers, "log_level": 0})
     port = admin.describe_consumer_groups([GROUP])[GROUP].result(TIMEOUT_S).coordinator.port
     node = next(node for node in nodes if node.kafka.endswith(f":{port}"))

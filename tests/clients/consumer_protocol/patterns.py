@@ -2,21 +2,20 @@
 
 from confluent_kafka import KafkaError
 from confluent_kafka.admin import AdminClient
-from nodes import TIMEOUT_S
-from scenario.checks import equal
+from scenario.checks import TIMEOUT_S, equal
+from scenario.secure import SecureCluster
 from scenario.site import Site
-from security.cluster import Cluster
 
 from .group import CONSUMER, GROUP, Group
 
 
 def patterns_follow_logs_and_rules(site: Site) -> None:
-    cluster = Cluster(site, group_heartbeat_interval="300ms").start()
+    cluster = SecureCluster(site, group_heartbeat_interval="300ms").start()
     for log in ("eu-shop-1", "eu-secret", "us-shop"):
         cluster.run("log", "create", log)
     cluster.add_user("shop", f"--consume --log eu-shop* --log us-shop --group {GROUP}")
     cluster.add_user("guest", f"--consume --log us-shop --group {GROUP}")
-    group = Group(site, cluster.bootstrap)
+    group = Group(site, cluster.bootstrap())
     settings = {**CONSUMER, **cluster.kafka_settings("shop")}
 
     member = group.add_confluent(settings, "^eu-.*")

@@ -1,13 +1,11 @@
 """Runs scenarios of what clients expect, with real processes."""
 
-from scenario.runner import main
-
-from . import kafkajs, transactional
+from scenario.runner import Scenario, main
 
 SCENARIOS = {
-    "dead-coordinator": transactional.pipelines_outlive_a_coordinator,
-    "python-timeout": transactional.kafka_python_commits_no_expired_transaction,
-    "kafkajs-restart": kafkajs.transactions_end_after_a_restart,
+    "dead-coordinator": Scenario(".transactional.pipelines_outlive_a_coordinator"),
+    "python-timeout": Scenario(".transactional.kafka_python_commits_no_expired_transaction"),
+    "kafkajs-restart": Scenario(".kafkajs.transactions_end_after_a_restart"),
 }
 
 if __name__ == "__main__":

@@ -1,16 +1,13 @@
 """Transactions of kafkajs, which repeats some requests wrongly and others never."""
 
-import os
 import select
-import shutil
 import subprocess
-from pathlib import Path
 
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.cluster import Cluster
+from scenario.javascript import copy_script
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 LOG = "orders"
 
@@ -19,13 +16,14 @@ class Producer:
     """Its name is its client id, its transactional id and its group."""
 
     def __init__(self, cluster: Cluster, name: str) -> None:
-        # Node looks for packages in the folders above a file.
-        folder = cluster.folder / name
-        folder.mkdir()
-        packages = Path(os.environ["CARGO_TARGET_DIR"]) / "clients-node/node_modules"
-        (folder / "node_modules").symlink_to(packages)
-        script = shutil.copy(Path(__file__).parents[1] / "node/kafkajs/steps.mjs", folder)
-        command = ["node", "--no-warnings", script, cluster.bootstrap(), name, LOG]
+        command = [
+            "node",
+            "--no-warnings",
+            str(cluster.folder / "steps.mjs"),
+            cluster.bootstrap(),
+            name,
+            LOG,
+        ]
         self.process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1
         )
@@ -46,8 +44,9 @@ class Producer:
 
 
 def transactions_end_after_a_restart(site: Site) -> None:
-    cluster = Cluster(site, None)
+    cluster = Cluster(site).start()
     Log(cluster, LOG).create({})
+    copy_script(cluster.folder, "kafkajs/steps.mjs")
     names = ["kafkajs-commit", "kafkajs-abort", "kafkajs-offsets", "unnamed"]
     commits, aborts, with_offsets, unnamed = all_ = [Producer(cluster, name) for name in names]
     idle = Producer(cluster, "idle")
@@ -70,7 +69,6 @@ def transactions_end_after_a_restart(site: Site) -> None:
     assert 'put "kafkajs" into its clientId' in cluster.running()[0].log.read_text()
     assert "give each `send` one fixed partition" in cluster.running()[0].log.read_text()
     unnamed.process.kill()
-    shutil.rmtree(cluster.folder / "unnamed")
     Producer(cluster, "unnamed").run("begin")
     values = cluster.sql(f"SELECT _value FROM {LOG} ORDER BY _offset")
     equal(values, ["kafkajs-commit", "kafkajs-offsets", "next"])

@@ -8,11 +8,10 @@ from functools import partial
 from confluent_kafka import Consumer, TopicPartition
 from kafka import KafkaProducer
 from kafka.errors import KafkaError
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 from transactions.clients import (
     LONG_TIMEOUT_MS,
     repeat,
@@ -31,13 +30,13 @@ def pipelines_outlive_all_nodes(site: Site) -> None:
     def kill_and_start(cluster: Cluster) -> None:
         for name in cluster.pyramids:
             cluster.kill(name)
-        cluster.start(*cluster.pyramids)
+        cluster.start_pyramids(*cluster.pyramids)
 
     check_pipelines(site, kill_and_start)
 
 
 def check_pipelines(site: Site, fault: Callable[[Cluster], None]) -> None:
-    cluster = Cluster(site, None, 3)
+    cluster = Cluster(site, 3).start()
     Log(cluster, "orders").create({}, partitions=3)
     servers, commits, ended = cluster.bootstrap(), [0] * PIPELINES, threading.Event()
 
@@ -73,7 +72,7 @@ def check_pipelines(site: Site, fault: Callable[[Cluster], None]) -> None:
 
 
 def kafka_python_commits_no_expired_transaction(site: Site) -> None:
-    cluster = Cluster(site, None)
+    cluster = Cluster(site).start()
     Log(cluster, "orders").create({})
 
     def begin(timeout_ms: int) -> KafkaProducer:

@@ -1,6 +1,6 @@
 """Histories of consumer groups, from seeds, with real members that die.
 
-    histories.py PYRALOG [--seeds FROM TO] [--side-by-side N] [--keep]
+    python -m histories.histories PYRALOG [--seeds FROM TO] [--side-by-side N] [--keep]
 
 Each seed has a node of its own. Three members read what a producer writes; one joins,
 one leaves, one is killed, in an order and at moments that the seed chooses, and then
@@ -20,63 +20,37 @@ import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
-import judge
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka import (
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Message,
+    Producer,
+    TopicPartition,
+)
+from confluent_kafka.admin import AdminClient
+from confluent_kafka.cimpl import NewTopic
+from scenario.checks import TIMEOUT_S, wait_until
+from scenario.node import Node, single_node
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from ports import free_addresses
+from . import judge
 
 ASSIGNORS = ["range", "roundrobin", "cooperative-sticky"]
 # The least that a node takes, and what most members have.
 SESSION_MS = 6000
 HEARTBEAT_MS = 500
-PATIENCE_S = 60
 TOPIC, GROUP = "history", "readers"
 # A node that is killed is no news to be told of.
-QUIET = {"log_level": 0}
-
-
-class Node:
-    """A node on a data directory that outlives it."""
-
-    def __init__(self, binary, folder):
-        self.binary, self.folder, self.process = binary, folder, None
-        [self.address] = free_addresses(1)
-        self.log = open(folder / "node.log", "ab")
-
-    def start(self):
-        """The Kafka port stays the same, because clients reconnect to it."""
-        ports = ["--listen-addr", self.address]
-        ports += ["--http-addr", "127.0.0.1:0", "--link-addr", "127.0.0.1:0"]
-        self.process = subprocess.Popen(
-            [self.binary, "dev", *ports, "--data-dir", str(self.folder / "data")],
-            stdout=subprocess.PIPE,
-            stderr=self.log,
-            text=True,
-        )
-        for line in self.process.stdout:
-            if line.strip() == "ready":
-                # Nothing more is read from it, so it must not fill.
-                threading.Thread(target=self.process.stdout.read, daemon=True).start()
-                return
-        raise RuntimeError(f"the node did not start; see {self.folder}/node.log")
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    def stop(self):
-        self.process.terminate()
-        self.process.wait(PATIENCE_S)
+QUIET: dict[str, Any] = {"log_level": 0}
 
 
 class Member:
     """A process of `member.py` and the lines it said."""
 
-    def __init__(self, name, plan):
-        self.name, self.lines = name, []
+    def __init__(self, name: str, plan: dict[str, Any]) -> None:
+        self.name, self.lines = name, list[dict[str, Any]]()
         script = pathlib.Path(__file__).with_name("member.py")
         self.process = subprocess.Popen(
             [sys.executable, str(script), json.dumps({**plan, "name": name})],
@@ -86,26 +60,26 @@ class Member:
         self.reader = threading.Thread(target=self._read, daemon=True)
         self.reader.start()
 
-    def _read(self):
-        for line in self.process.stdout:
+    def _read(self) -> None:
+        for line in self.process.stdout or []:
             self.lines.append({**json.loads(line), "member": self.name})
 
-    def kill(self):
+    def kill(self) -> None:
         self.process.kill()
         self.process.wait()
         self.reader.join()
         self.lines.append({"t": time.monotonic(), "member": self.name, "event": "killed"})
 
-    def leave(self):
+    def leave(self) -> None:
         self.process.send_signal(signal.SIGTERM)
 
-    def wait(self):
-        status = self.process.wait(PATIENCE_S)
+    def wait(self) -> None:
+        status = self.process.wait(TIMEOUT_S)
         self.reader.join()
         assert status == 0, f"member {self.name} ended with {status}"
 
-    def owns(self):
-        owned = set()
+    def owns(self) -> set[int]:
+        owned: set[int] = set()
         for line in list(self.lines):
             if line["event"] == "assigned":
                 owned |= set(line["partitions"])
@@ -117,9 +91,9 @@ class Member:
 class Producing:
     """Writes to random partitions until it is told to stop, and counts what is durable."""
 
-    def __init__(self, address, partitions, rng):
+    def __init__(self, address: str, partitions: int, rng: random.Random) -> None:
         self.counts = {partition: 0 for partition in range(partitions)}
-        self.failed, self.stopping, self.rng = [], threading.Event(), rng
+        self.failed, self.stopping, self.rng = list[str](), threading.Event(), rng
         self.producer = Producer(
             {
                 **QUIET,
@@ -132,15 +106,14 @@ class Producing:
         self.thread = threading.Thread(target=self._run)
         self.thread.start()
 
-    def _delivered(self, error, message):
+    def _delivered(self, error: KafkaError | None, message: Message) -> None:
         if error:
             self.failed.append(str(error))
         else:
-            self.counts[message.partition()] = max(
-                self.counts[message.partition()], message.offset() + 1
-            )
+            partition, end = message.partition() or 0, (message.offset() or 0) + 1
+            self.counts[partition] = max(self.counts[partition], end)
 
-    def _run(self):
+    def _run(self) -> None:
         while not self.stopping.wait(0.01):
             for _ in range(20):
                 partition = self.rng.randrange(len(self.counts))
@@ -149,18 +122,19 @@ class Producing:
                 )
             self.producer.poll(0)
 
-    def finish(self):
+    def finish(self) -> None:
         self.stopping.set()
         self.thread.join()
-        assert self.producer.flush(PATIENCE_S) == 0, "the producer could not deliver everything"
+        assert self.producer.flush(TIMEOUT_S) == 0, "the producer could not deliver everything"
         assert not self.failed, self.failed[0]
 
 
 class Sampling:
     """Asks again and again how far the group has come."""
 
-    def __init__(self, address, partitions):
-        self.samples, self.stopping, self.partitions = [], threading.Event(), partitions
+    def __init__(self, address: str, partitions: int) -> None:
+        self.samples: list[tuple[float, float, dict[int, int]]] = []
+        self.stopping, self.partitions = threading.Event(), partitions
         # Its own consumer, without ever joining: it only asks.
         self.consumer = Consumer(
             {**QUIET, "bootstrap.servers": address, "group.id": GROUP, "enable.auto.commit": False}
@@ -168,43 +142,35 @@ class Sampling:
         self.thread = threading.Thread(target=self._run)
         self.thread.start()
 
-    def ask(self):
+    def ask(self) -> None:
         begun = time.monotonic()
         wanted = [TopicPartition(TOPIC, partition) for partition in range(self.partitions)]
         try:
             answer = self.consumer.committed(wanted, timeout=2)
         except KafkaException:
-            return None
+            return
         if any(partition.error for partition in answer):
-            return None
+            return
         offsets = {
             partition.partition: partition.offset for partition in answer if partition.offset >= 0
         }
         self.samples.append((begun, time.monotonic(), offsets))
-        return offsets
 
-    def _run(self):
+    def _run(self) -> None:
         while not self.stopping.wait(0.1):
             self.ask()
 
-    def finish(self):
+    def finish(self) -> None:
         self.stopping.set()
         self.thread.join()
         self.consumer.close()
 
 
-def until(what, condition):
-    """Waits for a condition that others bring about."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not condition():
-        assert time.monotonic() < deadline, f"{what} did not come about in {PATIENCE_S} s"
-        time.sleep(0.02)
-
-
-def history(binary, seed, folder):
+def history(node: Node, seed: int) -> tuple[str, list[str]]:
+    """Returns a description of the history, and what was wrong."""
     rng = random.Random(seed)
     partitions = rng.choice([3, 6, 7])
-    plan = {
+    plan: dict[str, Any] = {
         "topic": TOPIC,
         "group": GROUP,
         "assignor": ASSIGNORS[seed % len(ASSIGNORS)],
@@ -213,19 +179,22 @@ def history(binary, seed, folder):
         "session_ms": SESSION_MS,
         "heartbeat_ms": HEARTBEAT_MS,
     }
-    node = Node(binary, folder)
-    node.start()
-    plan["bootstrap"] = node.address
-    admin = AdminClient({**QUIET, "bootstrap.servers": node.address})  # its answer goes with it
-    admin.create_topics([NewTopic(TOPIC, num_partitions=partitions)])[TOPIC].result(PATIENCE_S)
+    plan["bootstrap"] = node.kafka
+    admin = AdminClient({**QUIET, "bootstrap.servers": node.kafka})  # its answer goes with it
+    admin.create_topics([NewTopic(TOPIC, num_partitions=partitions)])[TOPIC].result(TIMEOUT_S)
     # Chance of its own: threads must not change the order of what is to happen.
-    producing = Producing(node.address, partitions, random.Random(seed))
-    sampling = Sampling(node.address, partitions)
+    producing = Producing(node.kafka, partitions, random.Random(seed))
+    sampling = Sampling(node.kafka, partitions)
     members = [Member(f"member-{number}", plan) for number in range(3)]
     everything = set(range(partitions))
-    living = lambda: [member for member in members if member.process.poll() is None]
-    owned = lambda: set().union(*(member.owns() for member in living()), set())
-    until("an owner for every partition", lambda: owned() == everything)
+
+    def living() -> list[Member]:
+        return [member for member in members if member.process.poll() is None]
+
+    def owned() -> set[int]:
+        return set[int]().union(*(member.owns() for member in living()))
+
+    wait_until(lambda: owned() == everything, "an owner for every partition")
     restarted = []
     steps = ["join", "leave", "kill"]
     rng.shuffle(steps)
@@ -250,7 +219,7 @@ def history(binary, seed, folder):
             for partition, count in producing.counts.items()
         )
     )
-    until("a commit of everything", done)
+    wait_until(done, "a commit of everything")
     end = time.monotonic()
     for member in living():
         member.leave()
@@ -264,7 +233,7 @@ def history(binary, seed, folder):
     # A static member that leaves says nothing: it may come back within its session.
     session = SESSION_MS / 1000
     bounds = {"alive": dead if plan["static"] else session, "dead": dead, "session": session}
-    (folder / "lines.json").write_text(
+    (node.folder / "lines.json").write_text(
         "\n".join(json.dumps(line) for line in sorted(lines, key=lambda line: line["t"]))
     )
     complaints = (
@@ -280,11 +249,12 @@ def history(binary, seed, folder):
     return what, complaints
 
 
-def run(arguments, seed):
+def run(arguments: argparse.Namespace, seed: int) -> list[str]:
     folder = pathlib.Path(tempfile.mkdtemp(prefix=f"history-{seed}-"))
     begun = time.monotonic()
     try:
-        what, complaints = history(arguments.pyralog, seed, folder)
+        with single_node(arguments.pyralog, folder) as node:
+            what, complaints = history(node, seed)
     except Exception as error:  # one that breaks must not hide the others
         what, complaints = "not judged", [f"{type(error).__name__}: {error}"]
     seconds = time.monotonic() - begun
@@ -299,18 +269,7 @@ def run(arguments, seed):
     return complaints
 
 
-# Histories that may be wrong once.
-AGAIN_MAX = 1
-
-
-def is_the_nodes_alone(complaint):
-    """What a client does is not decided by the seed: librdkafka, now and then, commits less
-    than it has delivered when a node restarts in the middle of a round, and a busy machine
-    takes its time. Nothing of that loses a record or an offset, or gives a partition twice."""
-    return any(what in complaint for what in (" was never read", " lost its offset ", " was with "))
-
-
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -324,16 +283,8 @@ def main():
     seeds = range(*arguments.seeds)
     with ThreadPoolExecutor(arguments.side_by_side) as pool:
         found = list(pool.map(lambda seed: run(arguments, seed), seeds))
-    again = [seed for seed, complaints in zip(seeds, found) if complaints]
-    if len(again) > AGAIN_MAX or any(map(is_the_nodes_alone, sum(found, []))):
-        sys.exit(f"{len(again)} of {len(found)} histories are wrong")
-    # One that is wrong again, alone, is the node's fault.
-    for seed in again:
-        print(f"once more, alone, and twice: history {seed}")
-    wrong = [seed for seed in again if run(arguments, seed) or run(arguments, seed)]
-    print(
-        f"{len(found) - len(again)} of {len(found)} histories are right, {len(again) - len(wrong)} when run again"
-    )
+    wrong = sum(map(bool, found))
+    print(f"{len(found) - wrong} of {len(found)} histories are right")
     sys.exit(0 if found and not wrong else 1)
 
 

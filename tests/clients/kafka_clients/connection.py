@@ -1,7 +1,7 @@
 """A connection for single requests."""
 
+from scenario.cluster import Cluster
 from security.wire import KafkaConnection
-from tiering.cluster import Cluster
 
 
 def connect(cluster: Cluster) -> KafkaConnection:

@@ -3,11 +3,10 @@
 import signal
 
 from consumer_protocol.group import LOG, Group
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually, note
+from scenario.checks import TIMEOUT_S, equal, eventually, note
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 from transactions.clients import idempotent_producer
 
 PARTITIONS = 3
@@ -23,7 +22,7 @@ def create_and_fill(cluster: Cluster, count: int) -> None:
 
 
 def a_consumer_begins_anew(site: Site) -> None:
-    cluster = Cluster(site, None, 3)
+    cluster = Cluster(site, 3).start()
     group, before = Group(site, cluster.bootstrap()), 0
     create_and_fill(cluster, 2)
     member = group.add_confluent({"debug": "topic,fetch", "enable.auto.commit": False})

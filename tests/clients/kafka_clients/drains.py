@@ -6,12 +6,12 @@ The members keep librdkafka's debug log, which shows why a partition is not fetc
 import time
 from random import Random
 
-from consumer_protocol.cluster import Writer
 from consumer_protocol.group import CONSUMER, GROUP, LOG, Group
+from consumer_protocol.writer import Writer
 from scenario.checks import eventually, note
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 PARTITIONS, ROUNDS = 12, 3
 SETTINGS = {**CONSUMER, "debug": "consumer,topic,fetch,broker,metadata"}
@@ -39,22 +39,23 @@ def wait_for_commits(cluster: Cluster, group: Group) -> None:
 
 
 def each_partition_gets_commits(site: Site) -> None:
-    cluster, random = Cluster(site, None, 4, raft_election_timeout_ms="300"), Random(site.seed)
+    cluster, random = Cluster(site, 4, raft_election_timeout_ms="300").start(), Random(site.seed)
     writer, group = Writer(cluster.running(), PARTITIONS), Group(site, cluster.bootstrap())
     for _ in range(3):
         group.add_confluent(SETTINGS)
     wait_for_commits(cluster, group)
-    for _ in range(ROUNDS):
-        drained = random.choice(list(cluster.pyramids))
-        note(f"draining {drained}")
-        cluster.run("node", "drain", drained)
-        time.sleep(random.uniform(0, 2))
-        killed = random.sample(list(cluster.pyramids), random.choice([1, 1, 2, 4]))
-        for name in killed:
-            cluster.kill(name)
-        # In the longest outage, a node leaves Metadata.
-        time.sleep(random.choice([0, 1, 6]))
-        cluster.start(*killed)
-        wait_for_commits(cluster, group)
-        cluster.run("node", "drain", drained, "--cancel")
+    with cluster.expecting_outages():
+        for _ in range(ROUNDS):
+            drained = random.choice(list(cluster.pyramids))
+            note(f"draining {drained}")
+            cluster.run("node", "drain", drained)
+            time.sleep(random.uniform(0, 2))
+            killed = random.sample(list(cluster.pyramids), random.choice([1, 1, 2, 4]))
+            for name in killed:
+                cluster.kill(name)
+            # In the longest outage, a node leaves Metadata.
+            time.sleep(random.choice([0, 1, 6]))
+            cluster.start_pyramids(*killed)
+            wait_for_commits(cluster, group)
+            cluster.run("node", "drain", drained, "--cancel")
     group.check(writer.finish())

@@ -5,11 +5,10 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from nodes import TIMEOUT_S
-from scenario.checks import equal, equal_lines, eventually
+from scenario.checks import TIMEOUT_S, equal, equal_lines, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 
@@ -22,7 +21,7 @@ def client(log: Log, *words: str, lines: Sequence[str] = ()) -> list[str]:
 
 
 def it_reads_what_was_written(site: Site) -> None:
-    cluster = Cluster(site, None, 3)
+    cluster = Cluster(site, 3).start()
     check_codecs_and_commits(Log(cluster, "orders").create({}, partitions=3))
     check_compaction(Log(cluster, "prices").create({"segment.bytes": "1048576"}))
 

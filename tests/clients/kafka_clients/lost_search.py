@@ -8,11 +8,10 @@ from contextlib import suppress
 from typing import BinaryIO
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 from transactions.clients import LONG_TIMEOUT_MS, repeat, settings
 
 from .connection import connect
@@ -84,7 +83,7 @@ def cut(*connections: socket.socket) -> None:
 
 
 def each_pipeline_goes_on(site: Site) -> None:
-    cluster = Cluster(site, None)
+    cluster = Cluster(site).start()
     Log(cluster, LOG).create({})
     node, bystander = cluster.bootstrap(), connect(cluster)
     bystander.call("ApiVersions", 3, {"ClientSoftwareName": "librdkafka"})

@@ -1,11 +1,10 @@
 """A group moves to another node between an assignment and the fetch of its offsets."""
 
 from confluent_kafka import Consumer, TopicPartition
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 from transactions.clients import idempotent_producer, settings
 
 from .connection import connect
@@ -23,7 +22,7 @@ def coordinator(cluster: Cluster) -> str:
 
 def a_new_partition_is_read(site: Site) -> None:
     # A heartbeat would tell the member of the move.
-    cluster = Cluster(site, None, 3, group_heartbeat_interval="30s", group_session_timeout="300s")
+    cluster = Cluster(site, 3, group_heartbeat_interval="30s", group_session_timeout="300s").start()
     Log(cluster, LOG).create({})
     producer = idempotent_producer(cluster.bootstrap())
     producer.produce(LOG, b"first")
@@ -35,7 +34,7 @@ def a_new_partition_is_read(site: Site) -> None:
 
     def move_back(_: Consumer, partitions: list[TopicPartition]) -> None:
         if partitions and cluster.away:
-            cluster.start(first)
+            cluster.start_pyramids(first)
             eventually(lambda: coordinator(cluster), first.__eq__, "the return of the group")
 
     own = {"group.id": GROUP, "group.protocol": "consumer", "auto.offset.reset": "earliest"}

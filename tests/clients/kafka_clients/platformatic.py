@@ -2,12 +2,12 @@
 
 import time
 
-from consumer_protocol.cluster import Writer
 from consumer_protocol.group import LOG, Group, Member
+from consumer_protocol.writer import Writer
 from scenario.checks import eventually, note
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 PARTITIONS = 6
 
@@ -23,7 +23,7 @@ def wait_for_each_partition(member: Member) -> None:
 
 
 def a_consumer_outlives_a_node(site: Site) -> None:
-    cluster = Cluster(site, None, 3, group_heartbeat_interval="300ms")
+    cluster = Cluster(site, 3, group_heartbeat_interval="300ms").start()
     writer, group = Writer(cluster.running(), PARTITIONS), Group(site, cluster.bootstrap())
     log, member = Log(cluster, LOG), group.add_platformatic(reopens=True)
 
@@ -38,7 +38,7 @@ def a_consumer_outlives_a_node(site: Site) -> None:
     cluster.kill(name)
     note(str(eventually(leaders, lambda seen: all(seen) and name not in seen, "new leaders")))
     wait_for_each_partition(member)
-    cluster.start(name)
+    cluster.start_pyramids(name)
     note(str(eventually(leaders, lambda seen: name in seen, "the return of a partition")))
     wait_for_each_partition(member)
     group.check(writer.finish())

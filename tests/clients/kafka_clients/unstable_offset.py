@@ -3,14 +3,12 @@
 import json
 
 from confluent_kafka import Consumer, TopicPartition
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 from transactions.clients import (
     idempotent_producer,
-    repeat,
     settings,
     transactional_producer,
 )
@@ -19,7 +17,7 @@ LOG = "events"
 
 
 def no_record_is_repeated(site: Site) -> None:
-    cluster = Cluster(site, None)
+    cluster = Cluster(site).start()
     Log(cluster, LOG).create({}, partitions=2)
     servers, fetches = cluster.bootstrap(), [0]
     producer = idempotent_producer(servers)
@@ -47,6 +45,6 @@ def no_record_is_repeated(site: Site) -> None:
         consumer.incremental_assign([TopicPartition(LOG, partition)])
         enough = fetches[-1] + 4
         eventually(poll, lambda _: seen or fetches[-1] >= enough, "the fetches of the offset")
-    repeat(worker.commit_transaction)
+    worker.commit_transaction(TIMEOUT_S)
     equal(eventually(poll, lambda all_: b"new" in all_, "the record"), [b"new"])
     consumer.close()

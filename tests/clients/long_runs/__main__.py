@@ -1,13 +1,11 @@
 """Runs scenarios of minutes or an hour, with real processes."""
 
-from scenario.runner import main
-
-from . import first_commands, steady
+from scenario.runner import Scenario, main
 
 SCENARIOS = {
-    "all-features": steady.all_features_work_together,
-    "steady-hour": steady.resources_stay_flat,
-    "first-commands": first_commands.each_succeeds,
+    "all-features": Scenario(".steady.all_features_work_together"),
+    "steady-hour": Scenario(".steady.resources_stay_flat"),
+    "first-commands": Scenario(".first_commands.each_succeeds"),
 }
 TIMEOUTS_S = {"steady-hour": 4_200, "first-commands": 7_200}
 

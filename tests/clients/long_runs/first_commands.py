@@ -7,9 +7,9 @@ import subprocess
 import time
 from pathlib import Path
 
-from nodes import TIMEOUT_S, Node, wait_until
-from ports import free_addresses
-from scenario.checks import equal, note
+from scenario.checks import TIMEOUT_S, equal, note, wait_until
+from scenario.node import Node
+from scenario.ports import free_addresses
 from scenario.site import Site
 
 CLUSTERS = 200
@@ -28,7 +28,7 @@ def plan(binary: str, folder: Path, addresses: list[str]) -> list[Node]:
         for at, role in enumerate(["obelisk"] * 3 + ["pyramid"] * 3)
     ]
     for node in nodes:
-        node.command += ["--secure", f"--pharaoh-endpoints={','.join(o.link for o in nodes[:3])}"]
+        node.flags, node.obelisks = ["--secure"], nodes[:3]
     return nodes
 
 

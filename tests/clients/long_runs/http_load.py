@@ -11,10 +11,9 @@ from operator import or_
 from typing import Any
 
 import psycopg
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually, note
-from security.cluster import PASSWORD, Cluster, basic
-from tiering.cluster import RETRY_REMEDIES, error_of
+from scenario.checks import TIMEOUT_S, equal, eventually, note
+from scenario.cluster import RETRY_REMEDIES, error_of
+from scenario.secure import PASSWORD, SecureCluster, basic
 
 from .kafka_load import PRICES, Writer, value
 from .shop import ACCOUNTS, USER
@@ -24,7 +23,7 @@ TRANSIENT = re.compile("deleted while the query read them|failed: :(elsewhere|ti
 
 
 class WebClient:
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: SecureCluster) -> None:
         self.cluster, self.tls = cluster, cluster.tls()
         self.repeated: Counter[str] = Counter()
         self.orders, self.ticket = 0, 0
@@ -35,7 +34,7 @@ class WebClient:
         headers = {"Authorization": login, **({"Idempotency-Key": key} if key else {})}
 
         def attempt() -> list[Any]:
-            host = random.choice(self.cluster.pyramids).host
+            host = random.choice(self.cluster.running()).host
             with closing(HTTPSConnection(host, 8080, timeout=TIMEOUT_S, context=self.tls)) as one:
                 try:
                     one.request("GET" if body is None else "POST", path, body, headers)
@@ -96,7 +95,7 @@ class WebClient:
 
     def count_aborted(self) -> object:
         with psycopg.connect(
-            host=random.choice(self.cluster.pyramids).host,
+            host=random.choice(self.cluster.running()).host,
             port=5433,
             user=USER,
             password=PASSWORD,

@@ -6,9 +6,8 @@ from contextlib import closing
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
-from nodes import TIMEOUT_S, wait_until
-from scenario.checks import equal
-from security.cluster import Cluster
+from scenario.checks import TIMEOUT_S, equal, wait_until
+from scenario.secure import SecureCluster
 from transactions.clients import LONG_TIMEOUT_MS, repeat, settings
 
 from .shop import ACCOUNTS, PARTITIONS, USER
@@ -19,8 +18,8 @@ RECORDS_PER_STEP = 25
 OFFSET_METADATA = "m" * 2_000
 
 
-def login(cluster: Cluster) -> dict[str, Any]:
-    return {**settings(cluster.bootstrap), **cluster.kafka_settings(USER)}
+def login(cluster: SecureCluster) -> dict[str, Any]:
+    return {**settings(cluster.bootstrap()), **cluster.kafka_settings(USER)}
 
 
 def value(number: int) -> str:
@@ -36,7 +35,7 @@ def consume(consumer: Consumer, count: int) -> list[Message]:
 class Writer:
     """The record at offset N of each partition of `events` has the number N, and a new key."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: SecureCluster) -> None:
         self.errors: list[KafkaError] = []
         own = {
             "enable.idempotence": True,
@@ -59,7 +58,7 @@ class Writer:
 class Payer:
     """Commits each number to all partitions of `payments`, and aborts -1 between them."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: SecureCluster) -> None:
         own = {"transactional.id": "payer", "transaction.timeout.ms": LONG_TIMEOUT_MS}
         self.producer, self.committed = Producer({**login(cluster), **own}), 0
         repeat(self.producer.init_transactions)
@@ -82,7 +81,7 @@ class Payer:
 class Member:
     """Reads `events` without a gap, in the group that has the name of its protocol."""
 
-    def __init__(self, cluster: Cluster, protocol: str) -> None:
+    def __init__(self, cluster: SecureCluster, protocol: str) -> None:
         own = {"group.id": protocol, "group.protocol": protocol, "auto.offset.reset": "earliest"}
         commits = {"auto.commit.interval.ms": 1000, "enable.auto.offset.store": False}
         self.consumer = Consumer({**login(cluster), **own, **commits})
@@ -108,7 +107,7 @@ class Member:
         self.consumer.close()
 
 
-def visit(cluster: Cluster) -> None:
+def visit(cluster: SecureCluster) -> None:
     """A new group reads from the bucket, and a new producer writes. Neither comes back."""
     name, protocol = random.randbytes(8).hex(), random.choice(["classic", "consumer"])
     own = {"group.id": name, "group.protocol": protocol, "auto.offset.reset": "earliest"}

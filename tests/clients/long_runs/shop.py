@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
+from scenario.secure import SecureCluster
 from scenario.site import Site
-from security.cluster import Cluster
 
 USER = "shop"
 PARTITIONS = 3
@@ -30,10 +30,10 @@ LOGS = {
 }
 
 
-def open_shop(site: Site, retention_ms: int, **settings: str) -> Cluster:
+def open_shop(site: Site, retention_ms: int, **settings: str) -> SecureCluster:
     """`settings` are keys of `[pyramid]`."""
-    cluster = Cluster(site, 3, tier_url=str(site.folder / "bucket"), **(PATIENT | settings))
-    for node in cluster.pyramids:
+    cluster = SecureCluster(site, 3, tier_url=str(site.folder / "bucket"), **(PATIENT | settings))
+    for node in cluster.pyramids.values():
         node.settings["sql_addr"] = f"{node.host}:5433"
     cluster.start()
     cluster.add_user(USER, "--produce --consume --log=* --group=* --transactional-id=*")

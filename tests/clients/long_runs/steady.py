@@ -7,8 +7,8 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 
 from scenario.checks import equal, eventually, note
+from scenario.secure import SecureCluster
 from scenario.site import Site
-from security.cluster import Cluster
 from transactions.background import repeating
 
 from . import usage
@@ -33,7 +33,7 @@ LIMITS = {
 
 
 @contextmanager
-def busy_shop(site: Site) -> Iterator[Cluster]:
+def busy_shop(site: Site) -> Iterator[SecureCluster]:
     """A failed step fails the run only at its end, so that the load stays the same."""
     cluster = open_shop(site, RETENTION_MS, **LIMITS)
     writer, payer, web = Writer(cluster), Payer(cluster), WebClient(cluster)
@@ -77,7 +77,7 @@ def all_features_work_together(site: Site) -> None:
         note(usage.summary(usage.sample(cluster)))
 
 
-def sample_quarter(cluster: Cluster) -> list[usage.Sample]:
+def sample_quarter(cluster: SecureCluster) -> list[usage.Sample]:
     samples, end = [], time.monotonic() + QUARTER_S
     while time.monotonic() < end:
         samples.append(usage.sample(cluster))

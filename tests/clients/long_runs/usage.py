@@ -5,7 +5,7 @@ from contextlib import suppress
 from pathlib import Path
 from statistics import median
 
-from security.cluster import Cluster
+from scenario.secure import SecureCluster
 
 # The figures by resource and place.
 Sample = dict[tuple[str, str], float]
@@ -32,16 +32,15 @@ def disk_mb(folder: Path) -> float:
     return blocks * 512 / 1e6
 
 
-def sample(cluster: Cluster) -> Sample:
-    figures = {("disk MB", "bucket"): disk_mb(Path(cluster.pyramids[0].settings["tier_url"]))}
+def sample(cluster: SecureCluster) -> Sample:
+    figures = {("disk MB", "bucket"): disk_mb(Path(cluster.settings["tier_url"]))}
     for node in cluster.nodes:
-        assert node.process and node.process.poll() is None, f"{node.host} has ended"
         place = f"{node.role} {node.host}"
         figures["memory MB", place] = node.memory_bytes() / 1e6
-        figures["open files", place] = len(os.listdir(f"/proc/{node.process.pid}/fd"))
-        figures["threads", place] = len(os.listdir(f"/proc/{node.process.pid}/task"))
+        figures["open files", place] = len(os.listdir(f"/proc/{node.pid}/fd"))
+        figures["threads", place] = len(os.listdir(f"/proc/{node.pid}/task"))
         figures["disk MB", place] = disk_mb(node.data)
-        if node in cluster.pyramids:
+        if node.role == "pyramid":
             figures["WAL MB", place] = disk_mb(node.data / "pyramid/wal")
             assert 0 < figures["WAL MB", place] <= WAL_MB_MAX, figures
     return figures

@@ -3,8 +3,7 @@
 import subprocess
 
 from confluent_kafka import Producer
-from nodes import TIMEOUT_S
-from scenario.checks import equal, equal_lines, eventually
+from scenario.checks import TIMEOUT_S, equal, equal_lines, eventually
 from scenario.site import Site
 
 from .clients import send
@@ -19,7 +18,7 @@ def all_codecs_arrive_from_the_mock(site: Site) -> None:
     mock = ",".join(f"{broker.host}:{broker.port}" for broker in brokers)
     for at, codec in enumerate(CODECS):
         send(mock, "orders", range(at * 200, at * 200 + 200), compression_type=codec)
-    new = Mirror(site, mock)
+    new = Mirror(site, mock).start()
     assert "does not tell the settings" in new.mirror("create")
     query = "SELECT sum(end_offset) FROM sys.mirrors WHERE state = 'current'"
     eventually(lambda: new.sql(query), lambda found: found == ["1000"], "all records")

@@ -4,8 +4,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from confluent_kafka import Consumer, Producer
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
 
 
 def send(bootstrap: str, log: str, numbers: Iterable[int], **settings: Any) -> None:

@@ -5,25 +5,17 @@ from pathlib import Path
 from typing import Any
 
 from scenario.checks import equal_lines, eventually
+from scenario.cluster import Cluster
 from scenario.site import Site
 from tiering import kafka
-from tiering.cluster import Cluster
-from tiering.servers.store import Store
 
 
 class Mirror(Cluster):
-    def __init__(
-        self,
-        site: Site,
-        source: str,
-        store: Store | None = None,
-        pyramids: int = 1,
-        **settings: str,
-    ) -> None:
+    def __init__(self, site: Site, source: str, pyramids: int = 1, /, **settings: str) -> None:
         """`source` has the addresses of the source, and may go on with further lines of its file."""
         self.sources = Path(tempfile.mkdtemp(prefix="sources-", dir=site.folder))
         self.set_source(source)
-        super().__init__(site, store, pyramids, mirror_sources_dir=str(self.sources), **settings)
+        super().__init__(site, pyramids, mirror_sources_dir=str(self.sources), **settings)
 
     def set_source(self, source: str) -> None:
         (self.sources / "old.properties").write_text(f"bootstrap.servers={source}\n")
@@ -33,7 +25,7 @@ class Mirror(Cluster):
 
     def refused(self, verb: str, *flags: str) -> str:
         """The message of a command that must fail."""
-        ended = self.run_once("mirror", verb, "old", *flags)
+        ended = self.try_run("mirror", verb, "old", *flags)
         assert ended.returncode, ended
         return ended.stdout + ended.stderr
 

@@ -1,10 +1,10 @@
 """An application moves to the new cluster."""
 
 from scenario.checks import equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
 from tiering import kafka
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 from .clients import Member, send
 from .mirror import Mirror
@@ -15,10 +15,10 @@ def committed(cluster: Cluster, group: str) -> list[str]:
 
 
 def a_group_neither_skips_nor_repeats(site: Site) -> None:
-    old = Cluster(site, None)
+    old = Cluster(site).start()
     Log(old, "orders").create({}, partitions=4)
     send(old.bootstrap(), "orders", range(100))
-    new = Mirror(site, old.bootstrap(), pyramids=3)
+    new = Mirror(site, old.bootstrap(), 3).start()
     new.mirror("create")
     member = Member(old.bootstrap(), "orders", "shop")
     processed = member.process(30)

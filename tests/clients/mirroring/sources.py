@@ -2,11 +2,10 @@
 
 import subprocess
 
-from nodes import TIMEOUT_S, wait_until
-from ports import free_addresses
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually, wait_until
+from scenario.ports import free_addresses
+from scenario.secure import SecureCluster, basic
 from scenario.site import Site
-from security import cluster as secure
 from security.identities import certificate
 
 from .mirror import Mirror
@@ -14,8 +13,8 @@ from .scripted_broker import Batch, Partition, ScriptedBroker
 
 
 def a_source_can_have_logins(site: Site) -> None:
-    old = secure.Cluster(site)
-    old.pyramids[0].settings["tls_client_ca_file"] = certificate("ca", "clients")[0]
+    old = SecureCluster(site)
+    old.settings["tls_client_ca_file"] = certificate("ca", "clients")[0]
     own, key = (str(old.folder / file) for file in certificate("copier", "copier", "ca"))
     old.start()
     old.run("log", "create", "orders", "--partitions=1")
@@ -23,7 +22,7 @@ def a_source_can_have_logins(site: Site) -> None:
     old.add_user("copier", "--operation describe,describe-configs --log orders")
     old.run("group", "reset", "shop", "--log=orders", "--to-earliest")
     old.run("grant", "copier", "--operation=describe", "--cluster")
-    new = Mirror(site, old.bootstrap)
+    new = Mirror(site, old.bootstrap()).start()
 
     def use(*login: str, **changes: str) -> None:
         settings = {**old.kafka_settings("copier", *login), **changes}
@@ -54,7 +53,7 @@ def a_source_can_have_logins(site: Site) -> None:
 
     changes = [("POST", f"/old/{verb}") for verb in ["pause", "resume", "promote", "verify"]]
     for method, path in [("POST", ""), ("DELETE", "/old"), *changes]:
-        equal(old.open(secure.basic("copier"), method, f"/v1/mirrors{path}", {}).status, 403)
+        equal(old.open(basic("copier"), method, f"/v1/mirrors{path}", {}).status, 403)
 
 
 def one_flag_mirrors_a_cluster(site: Site) -> None:

@@ -9,10 +9,10 @@ import time
 from pathlib import Path
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from nodes import wait_until
+from scenario.checks import wait_until
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 from .mirror import Mirror
 
@@ -48,7 +48,7 @@ def produce(cluster: Cluster, log: str, records: int) -> float:
 def catch_up(site: Site, old: Cluster, records: int) -> dict[str, float]:
     log = f"backlog-{records}"
     produce(old, log, records)
-    new = Mirror(site, old.bootstrap())
+    new = Mirror(site, old.bootstrap()).start()
     began = time.monotonic()
     new.mirror("create", f"--logs={log}")
 
@@ -72,7 +72,7 @@ def catch_up(site: Site, old: Cluster, records: int) -> dict[str, float]:
 def lag(site: Site, old: Cluster) -> dict[str, float]:
     """From the call of the producer at the source to a consumer of the mirror."""
     Log(old, "steady").create({}, partitions=PARTITIONS)
-    new = Mirror(site, old.bootstrap(), pyramids=3)
+    new = Mirror(site, old.bootstrap(), 3).start()
     new.mirror("create", "--logs=steady")
     new.mirror("status", "--wait")
     consumer = Consumer({"bootstrap.servers": new.bootstrap(), "group.id": "lag"})
@@ -110,7 +110,7 @@ def promotion(site: Site, old: Cluster) -> dict[str, float]:
         lines = "".join(f"{key}:value\n" for key in range(2_000))
         command = ["kcat", "-P", "-b", old.bootstrap(), "-t", f"wide-{number}", "-K:"]
         subprocess.run(command, input=lines, text=True, check=True, timeout=60)
-    new = Mirror(site, old.bootstrap(), pyramids=3)
+    new = Mirror(site, old.bootstrap(), 3).start()
     new.mirror("create", "--logs=wide-*")
     new.mirror("status", "--wait")
     partitions, began = len(new.partition_states()), time.monotonic()
@@ -123,7 +123,7 @@ def promotion(site: Site, old: Cluster) -> dict[str, float]:
 def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         site = Site(sys.argv[1], Path(folder))
-        old = Cluster(site, None)
+        old = Cluster(site).start()
         try:
             for records in [300_000, 3_000_000]:
                 print(json.dumps(catch_up(site, old, records)), flush=True)

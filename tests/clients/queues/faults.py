@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 
 from scenario.checks import equal, eventually, note
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 from .group import Group, produce
 
@@ -16,7 +16,7 @@ PROTOCOLS = ["kafka", "kafka", "http", "http"]
 
 
 def workers_share_a_queue_under_faults(jobs: int, kills: int, site: Site) -> None:
-    cluster, chance = Cluster(site, None, pyramids=3), random.Random(site.seed)
+    cluster, chance = Cluster(site, 3).start(), random.Random(site.seed)
     log = Log(cluster, "jobs").create({}, partitions=3, replication_factor=3)
     group = Group(cluster).create("--lock=3s", "--attempts=100", "--backoff=100ms..500ms")
     http = ",".join(node.http for node in cluster.running())
@@ -41,23 +41,26 @@ def workers_share_a_queue_under_faults(jobs: int, kills: int, site: Site) -> Non
 
     workers, share = [start(protocol) for protocol in PROTOCOLS], jobs // (kills + 1)
     eventually(lambda: cluster.get(group.path)["member_count"], lambda it: it == 2, "the members")
-    for step in range(kills + 1):
-        produce(cluster, "jobs", range(step * share, jobs if step == kills else (step + 1) * share))
-        wait_for_work(share * 3 // 4)
-        if step == kills:
-            cluster.add_pyramids(1)
-            cluster.run("node", "drain", chance.choice(list(cluster.pyramids)[:3]))
-            break
-        name = log.leader() if step % 2 == 0 else chance.choice(list(cluster.pyramids))
-        cluster.kill(name)
-        at = (1 + step) % len(workers)
-        workers[at].kill()
-        workers[at] = start(PROTOCOLS[at])
-        wait_for_work(share // 2)
-        cluster.start(name)
-        for one in log, Log(cluster, "__share_group_state"):
-            one.wait_in_sync()
-    wait_for_work(0)
+    with cluster.expecting_outages():
+        for step in range(kills + 1):
+            produce(
+                cluster, "jobs", range(step * share, jobs if step == kills else (step + 1) * share)
+            )
+            wait_for_work(share * 3 // 4)
+            if step == kills:
+                cluster.add_pyramids(1)
+                cluster.run("node", "drain", chance.choice(list(cluster.pyramids)[:3]))
+                break
+            name = log.leader() if step % 2 == 0 else chance.choice(list(cluster.pyramids))
+            cluster.kill(name)
+            at = (1 + step) % len(workers)
+            workers[at].kill()
+            workers[at] = start(PROTOCOLS[at])
+            wait_for_work(share // 2)
+            cluster.start_pyramids(name)
+            for one in log, Log(cluster, "__share_group_state"):
+                one.wait_in_sync()
+        wait_for_work(0)
     equal([worker.poll() for worker in workers], [None] * len(workers))
     for worker in workers:
         worker.kill()

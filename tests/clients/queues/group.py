@@ -5,7 +5,7 @@ from typing import Any
 
 from confluent_kafka import Producer
 from scenario.checks import equal, eventually
-from tiering.cluster import Cluster
+from scenario.cluster import Cluster
 
 Job = dict[str, Any]
 
@@ -41,7 +41,7 @@ class Group:
 
     def end(self, action: str, jobs: list[Job], **fields: object) -> Any:
         body = {"receipts": [job["receipt"] for job in jobs], **fields}
-        return self.cluster.request_once("POST", f"{self.path}/{action}", body)[0]
+        return self.cluster.try_request("POST", f"{self.path}/{action}", body)[0]
 
     def work(self, count: int, action: str = "accept") -> list[Job]:
         """Ends this many jobs, and returns them."""

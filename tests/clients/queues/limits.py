@@ -4,15 +4,15 @@ from typing import Any
 
 from confluent_kafka import Producer, ShareConsumer
 from scenario.checks import equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 from .group import Group, Job, values
 
 
 def responses_fit_the_limit_of_a_client(site: Site) -> None:
-    cluster = Cluster(site, None)
+    cluster = Cluster(site).start()
     Log(cluster, "jobs").create({}, partitions=1)
     group, address = Group(cluster).create("--attempts=1"), cluster.bootstrap()
     large, small = ["a" * 400_000, "b" * 400_000, "c" * 400_000], ["d" * 300] * 600
@@ -39,7 +39,7 @@ def responses_fit_the_limit_of_a_client(site: Site) -> None:
 
 
 def one_request_ends_the_locks_of_many_partitions(site: Site) -> None:
-    cluster, partitions = Cluster(site, None, pyramids=3, column_files="false"), 2_000
+    cluster, partitions = Cluster(site, 3, column_files="false").start(), 2_000
     Log(cluster, "jobs").create({}, partitions=partitions, replication_factor=1)
     producer = Producer({"bootstrap.servers": cluster.bootstrap()})
     for partition in range(partitions):

@@ -1,6 +1,5 @@
 """Measures share groups on three Pyramids. Usage: python -m queues.speed BINARY [PART ...]."""
 
-import re
 import statistics
 import sys
 import tempfile
@@ -11,9 +10,9 @@ from typing import Any
 
 from confluent_kafka import Consumer, Producer, ShareConsumer
 from scenario.checks import equal
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 from .group import Group, produce
 
@@ -93,10 +92,7 @@ def throughput(cluster: Cluster) -> None:
 
 def delayed(cluster: Cluster) -> None:
     def resident_mb() -> dict[str, int]:
-        texts = {it.name: Path(f"/proc/{it.pid}/status").read_text() for it in cluster.running()}
-        return {
-            name: int(re.findall(r"RssAnon:\s*(\d+)", texts[name])[0]) // 1000 for name in texts
-        }
+        return {it.name: it.memory_bytes() // 10**6 for it in cluster.running()}
 
     log, group = create_log(cluster, "later"), Group(cluster, "d", "later").create("--scheduled")
     tomorrow = str(int(time.time() + 86_400) * 1000)
@@ -113,9 +109,10 @@ def delayed(cluster: Cluster) -> None:
     for _ in range(ROUNDS):
         name, began = log.leader(), time.monotonic()
         cluster.kill(name)
-        group.work(1)
+        with cluster.expecting_outages():
+            group.work(1)
         print(f"from the kill of {name} to an acceptance: {time.monotonic() - began:.2f} s")
-        cluster.start(name)
+        cluster.start_pyramids(name)
         for one in log, Log(cluster, "__share_group_state"):
             one.wait_in_sync()
 
@@ -140,7 +137,7 @@ def main() -> None:
     for part in workers, throughput, delayed, lateness:
         if part.__name__ in sys.argv[2:] or not sys.argv[2:]:
             with tempfile.TemporaryDirectory() as folder:
-                cluster = Cluster(Site(sys.argv[1], Path(folder)), None, 3, column_files="false")
+                cluster = Cluster(Site(sys.argv[1], Path(folder)), 3, column_files="false").start()
                 try:
                     part(cluster)
                 finally:

@@ -14,7 +14,7 @@ from http.client import HTTPException
 from typing import Any
 
 from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer
-from tiering.servers.web import send
+from scenario.web import send
 
 
 def say(event: str, time_s: float, jobs: list[int]) -> None:

@@ -1,1 +1,1 @@
-"""Runs scenarios with real processes, each in namespaces of its own."""
+"""Starts real nodes for all scenarios and measurements, and runs each scenario in namespaces of its own."""

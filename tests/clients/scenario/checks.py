@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from itertools import zip_longest
 from typing import TypeVar
 
-from nodes import TIMEOUT_S
-
+# This limit only ends a hang. No check may rely on it.
+TIMEOUT_S = 90
 T = TypeVar("T")
 
 
@@ -25,6 +25,21 @@ def eventually(observe: Callable[[], T], is_done: Callable[[T], object], what: s
         time.sleep(pause_s)
         pause_s = min(1.5 * pause_s, 0.5)
     return seen
+
+
+def wait_until(
+    condition: Callable[[], T | None],
+    what: str,
+    interval_s: float = 0.02,
+    timeout_s: float = TIMEOUT_S,
+) -> T:
+    """Returns the first true result of `condition`. Its fixed interval suits measurements."""
+    deadline = time.monotonic() + timeout_s
+    while not (result := condition()):
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"{what}: not within {timeout_s} s")
+        time.sleep(interval_s)
+    return result
 
 
 def equal(found: object, expected: object) -> None:

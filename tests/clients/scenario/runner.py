@@ -7,16 +7,28 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Mapping
+from functools import partial
+from importlib import import_module
+from inspect import signature
 from pathlib import Path
 
 from . import isolation
 from .site import Site
 
-Scenarios = Mapping[str, Callable[[Site], None]]
-
 # This is below the limit of nextest, so that a scenario that hangs still keeps its logs.
 SCENARIO_TIMEOUT_S = 540
 KEPT_SUFFIXES = {".log", ".out", ".png", ".jsonl"}
+
+
+class Scenario:
+    """Names a function, so that a run imports only its libraries. It gets `arguments`, then the site."""
+
+    def __init__(self, path: str, *arguments: object) -> None:
+        self.module, _, self.function = path.rpartition(".")
+        self.arguments = arguments
+
+    def load(self, package: str) -> Callable[[Site], None]:
+        return partial(getattr(import_module(self.module, package), self.function), *self.arguments)
 
 
 def tail(file: Path, lines: int) -> str:
@@ -44,11 +56,17 @@ def run_isolated(package: str, folder: Path, timeout_s: int) -> bool:
 
 
 def main(
-    package: str, description: str | None, scenarios: Scenarios, timeouts_s: Mapping[str, int] = {}
+    package: str,
+    description: str | None,
+    scenarios: Mapping[str, Scenario],
+    timeouts_s: Mapping[str, int] = {},
 ) -> None:
     """`timeouts_s` has the limits of the scenarios that take longer than the others."""
     if sys.argv[1:] == ["--list"]:
-        print(*scenarios, sep="\n")
+        # Tier 2 thereby also notices a wrong name or import in a scenario of the soak.
+        for name, scenario in scenarios.items():
+            signature(scenario.load(package)).bind(Site)
+            print(name)
         return
     parser = argparse.ArgumentParser(description=description)
     parser.add_argument("binary", type=os.path.abspath)
@@ -61,7 +79,7 @@ def main(
     given = parser.parse_args()
     if given.inside_namespaces:
         isolation.start_loopback()
-        scenarios[given.scenario](Site(given.binary, given.folder, given.seed))
+        scenarios[given.scenario].load(package)(Site(given.binary, given.folder, given.seed))
         isolation.end_other_processes()
         return
     folder = Path(tempfile.mkdtemp(prefix=f"{package}-{given.scenario}-"))

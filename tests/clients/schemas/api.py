@@ -9,10 +9,10 @@ from confluent_kafka.schema_registry import (
     SchemaRegistryClient,
 )
 from confluent_kafka.schema_registry.error import SchemaRegistryError
-from ports import free_addresses
 from scenario.checks import equal
+from scenario.cluster import Cluster
+from scenario.ports import free_addresses
 from scenario.site import Site
-from tiering.cluster import Cluster
 
 from .registry import ask, record
 
@@ -27,7 +27,7 @@ def code_of(request: Callable[[], object]) -> int:
 
 def the_client_of_confluent_uses_each_route(site: Site) -> None:
     [address] = free_addresses(1)
-    cluster = Cluster(site, None, registry_addr=address)
+    cluster = Cluster(site, registry_addr=address).start()
 
     def new() -> Any:
         """A client without cached answers."""

@@ -8,9 +8,9 @@ from http.client import HTTPException
 from typing import Any
 
 from scenario.checks import equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 from .registry import call, record
 
@@ -18,7 +18,7 @@ SUBJECTS = 5
 
 
 def kills_give_no_id_twice(registrations: int, kills: int, site: Site) -> None:
-    cluster, chance = Cluster(site, None, pyramids=3), random.Random(site.seed)
+    cluster, chance = Cluster(site, 3).start(), random.Random(site.seed)
     nodes, kills_done = list(cluster.pyramids.values()), [0]
 
     def on_any_node(method: str, path: str, body: object = None) -> Any:
@@ -41,18 +41,19 @@ def kills_give_no_id_twice(registrations: int, kills: int, site: Site) -> None:
         equal(json.loads(found), json.loads(schema))
         return answer["id"], subject, answer["version"]
 
-    with ThreadPoolExecutor(24) as pool:
+    with cluster.expecting_outages(), ThreadPoolExecutor(24) as pool:
         pending = [pool.submit(register_one, number) for number in range(registrations)]
         try:
             for kills_done[0] in range(kills):
                 pending[registrations * kills_done[0] // kills + 5].result()
                 cluster.kill(name := Log(cluster, "_schemas").leader())
                 time.sleep(chance.uniform(0, 2))
-                cluster.start(name)
+                cluster.start_pyramids(name)
         finally:
             kills_done[0] = kills
         acknowledged = sorted(it.result() for it in pending)
     equal([it[0] for it in acknowledged], list(range(1, registrations + 1)))
     listed = [(it["id"], it["subject"], it["version"]) for it in on_any_node("GET", "/schemas")]
     equal(sorted(listed), acknowledged)
+    Log(cluster, "_schemas").wait_in_sync()
     equal(cluster.sql('SELECT count(*) FROM "_schemas"'), [str(registrations)])

@@ -11,10 +11,9 @@ import avro.schema
 from avro.compatibility import ReaderWriterCompatibilityChecker, SchemaCompatibilityType
 from confluent_kafka import Producer
 from google.protobuf.descriptor import FieldDescriptor
-from nodes import TIMEOUT_S
-from scenario.checks import equal, note
+from scenario.checks import TIMEOUT_S, equal, note
+from scenario.cluster import Cluster
 from scenario.site import Site
-from tiering.cluster import Cluster
 
 from . import protos
 from .registry import ask, register
@@ -87,7 +86,7 @@ def has_wrong_default(schema: Any) -> bool:
 
 
 def avro_agrees_with_python(pairs: int, site: Site) -> None:
-    cluster, chance = Cluster(site, None), random.Random(site.seed)
+    cluster, chance = Cluster(site).start(), random.Random(site.seed)
     verdicts: Counter[bool] = Counter()
     for number in range(pairs // READERS_PER_WRITER):
         writer = any_type(chance, 3)
@@ -193,7 +192,7 @@ def document(message: Any) -> dict[str, object]:
 
 def protobuf_agrees_with_python(site: Site) -> None:
     """Half of the values are two messages in a row, which a reader must merge."""
-    cluster, chance = Cluster(site, None), random.Random(site.seed)
+    cluster, chance = Cluster(site).start(), random.Random(site.seed)
     cluster.run("schema", "add", "t-value", str(protos.save(site.folder, "all.proto", all_types())))
     cluster.run("log", "create", "t", "--schema-from=t-value", "--partitions=1")
     [kind], expected = protos.classes(site.folder, "all.proto", "All"), []

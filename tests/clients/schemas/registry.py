@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from typing import Any
 
 from confluent_kafka import KafkaError, Producer
-from nodes import TIMEOUT_S, Node
-from scenario.checks import equal
-from tiering.cluster import Cluster
-from tiering.servers.web import send
+from scenario.checks import TIMEOUT_S, equal
+from scenario.cluster import Cluster
+from scenario.node import Node
+from scenario.web import send
 
 
 def url(cluster: Cluster) -> str:

@@ -1,8 +1,8 @@
 """Serializers log in at the registry of a secure node."""
 
 from scenario.checks import equal
+from scenario.secure import PASSWORD, SecureCluster
 from scenario.site import Site
-from security.cluster import PASSWORD, Cluster
 
 from .serializers import ORDER, SCHEMAS, Formats, context, javascript
 
@@ -10,7 +10,7 @@ URL = "https://10.0.0.1:8080/registry"
 
 
 def a_grant_for_a_log_is_enough(site: Site) -> None:
-    cluster = Cluster(site).start()
+    cluster = SecureCluster(site).start()
     cluster.run("log", "create", "avro")
     logs = " ".join(f"--log {log}" for log in SCHEMAS)
     cluster.add_user("writer", f"--produce {logs}")

@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -19,10 +18,10 @@ from confluent_kafka.schema_registry.protobuf import (
     ProtobufSerializer,
 )
 from confluent_kafka.serialization import MessageField, SerializationContext
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.cluster import Cluster
+from scenario.javascript import copy_script
 from scenario.site import Site
-from tiering.cluster import Cluster
 
 from . import protos
 from .registry import url, write
@@ -71,17 +70,14 @@ class Formats:
 
 
 def javascript(folder: Path, task: dict[str, object], **variables: str) -> Any:
-    """Runs `node/kafkajs/schemas.mjs`. Node looks for packages in the folders above a file."""
-    if not (packages := folder / "node_modules").exists():
-        packages.symlink_to(Path(os.environ["CARGO_TARGET_DIR"]) / "clients-node/node_modules")
-    script = shutil.copy(Path(__file__).parents[1] / "node/kafkajs/schemas.mjs", folder)
-    command = ["node", script, json.dumps({"schemas": SCHEMAS, "order": ORDER, **task})]
+    script = copy_script(folder, "kafkajs/schemas.mjs")
+    command = ["node", str(script), json.dumps({"schemas": SCHEMAS, "order": ORDER, **task})]
     environment = {**os.environ, **variables}
     return json.loads(subprocess.check_output(command, env=environment, timeout=TIMEOUT_S))
 
 
 def all_formats_reach_sql(site: Site) -> None:
-    cluster = Cluster(site, None, pyramids=3)
+    cluster = Cluster(site, 3).start()
     formats = Formats(site.folder, {"url": url(cluster)})
     in_header = {"schema.id.serializer": header_schema_id_serializer}
     for log in SCHEMAS:
@@ -108,7 +104,7 @@ def all_formats_reach_sql(site: Site) -> None:
     query = "SELECT customer, total, state, at, place ->> 'city', lines ->> 'tea', note IS NULL FROM orders ORDER BY _offset"
     rows = ["a,18446744073709551615,PAID,1970-01-02T00:00:00Z,Oslo,2,true", '"",0,NEW,,,,true']
     equal(cluster.sql(query), [*rows, "r,,,,,,true", ",,,,,,true"])
-    ended = cluster.run_once(
+    ended = cluster.try_run(
         "consume", "orders", "--decode", "--from=3", "--partition=0", "-ojson", "--until-end"
     )
     assert "offset 3 of partition 0 is not decoded" in ended.stderr, ended
@@ -140,7 +136,7 @@ def check_column_files(cluster: Cluster, value: bytes) -> None:
 
 
 def two_languages_read_each_other(site: Site) -> None:
-    cluster = Cluster(site, None)
+    cluster = Cluster(site).start()
     formats = Formats(site.folder, {"url": url(cluster)})
     of_python = {log: formats.encode(log, context(log)).hex() for log in SCHEMAS}
     result = javascript(site.folder, {"host": url(cluster), "values": of_python})

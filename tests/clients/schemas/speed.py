@@ -11,9 +11,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from scenario.checks import equal
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 from .registry import ask, register
 
@@ -63,7 +63,7 @@ def compare(first: Callable[[], object], second: Callable[[], object]) -> dict[s
 
 
 def start(site: Site) -> dict[str, float]:
-    cluster, lines = Cluster(site, None), []
+    cluster, lines = Cluster(site).start(), []
     for number in range(1, SCHEMAS + 1):
         version = {"subject": f"s{number}", "version": 1}
         value = {**version, "id": number, "schema": avro_schema(f"R{number}"), "deleted": False}
@@ -75,7 +75,7 @@ def start(site: Site) -> dict[str, float]:
     [node] = cluster.running()
     node.stop()
     began = time.monotonic()
-    cluster.start(node.name)
+    cluster.start_pyramids(node.name)
     ready = time.monotonic()
     equal(ask(cluster, "GET", f"/schemas/ids/{SCHEMAS}")["id"], SCHEMAS)
     result = {"ready s": ready - began, "last schema s": time.monotonic() - began}
@@ -113,7 +113,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         site = Site(sys.argv[1], Path(folder))
         print(f"{SCHEMAS} schemas", start(site), flush=True)
-        cluster = Cluster(site, None, column_files="false")
+        cluster = Cluster(site, column_files="false").start()
         try:
             scans_and_appends(site, cluster)
         finally:

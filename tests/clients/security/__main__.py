@@ -1,18 +1,16 @@
 """Runs scenarios of TLS, logins and rules with real processes, each in its own network."""
 
-from scenario.runner import main
-
-from . import before_login, changes, clients, logins, manual, older_client
+from scenario.runner import Scenario, main
 
 SCENARIOS = {
-    "clients": clients.all_clients_log_in,
-    "logins": logins.real_clients_use_each_method,
-    "passwords": logins.any_password_works_on_any_listener,
-    "older-client": older_client.it_reads_only_written_records,
-    "manual": manual.commands_work_as_typed,
-    "migration": changes.migration_loses_nothing,
-    "rotation": changes.rotation_loses_nothing,
-    "before-login": before_login.limits_hold,
+    "clients": Scenario(".clients.all_clients_log_in"),
+    "logins": Scenario(".logins.real_clients_use_each_method"),
+    "passwords": Scenario(".logins.any_password_works_on_any_listener"),
+    "older-client": Scenario(".older_client.it_reads_only_written_records"),
+    "manual": Scenario(".manual.commands_work_as_typed"),
+    "migration": Scenario(".changes.migration_loses_nothing"),
+    "rotation": Scenario(".changes.rotation_loses_nothing"),
+    "before-login": Scenario(".before_login.limits_hold"),
 }
 
 if __name__ == "__main__":

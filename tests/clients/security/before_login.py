@@ -8,9 +8,9 @@ import time
 from contextlib import suppress
 
 from scenario.checks import eventually
+from scenario.secure import SecureCluster, basic
 from scenario.site import Site
 
-from .cluster import Cluster, basic
 from .wire import KafkaConnection, plain_login
 
 HOST = "10.0.0.1"
@@ -22,10 +22,10 @@ CLOSED_WITHIN_S = 20
 
 
 def limits_hold(site: Site) -> None:
-    cluster = Cluster(site).start()
+    cluster = SecureCluster(site).start()
     cluster.run("log", "create", "orders")
     cluster.add_user("shop", "--produce --log orders")
-    node = cluster.pyramids[0]
+    node = cluster.running()[0]
     memory = node.memory_bytes()
     waiting = [socket.create_connection((HOST, port), CLOSED_WITHIN_S) for port in PORTS * 20]
     for stream in waiting[::2]:
@@ -65,7 +65,7 @@ def client_hello() -> bytes:
     return sent.read()
 
 
-def send_mutants(cluster: Cluster) -> None:
+def send_mutants(cluster: SecureCluster) -> None:
     generator, tls = random.Random(34), cluster.tls()
     request = "GET /v1/logs HTTP/1.1\r\nHost: 10.0.0.1\r\nAuthorization: {}\r\n\r\n"
     samples = [(port, False, client_hello()) for port in PORTS]

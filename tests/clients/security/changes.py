@@ -8,12 +8,11 @@ from pathlib import Path
 from typing import Any
 
 from confluent_kafka import KafkaError, Message, Producer
-from nodes import TIMEOUT_S, wait_until
-from scenario.checks import equal, equal_lines, eventually
+from scenario.checks import TIMEOUT_S, equal, equal_lines, eventually, wait_until
+from scenario.network import capture, routes_with
+from scenario.node import Node
+from scenario.secure import SecureCluster
 from scenario.site import Site
-
-from .cluster import Cluster, HostNode
-from .network import capture, routes_with
 
 PARTITIONS = 3
 PLAIN_SERVER = "--server=http://10.0.0.1:8080"
@@ -53,7 +52,7 @@ class Load(threading.Thread):
 
 
 @contextmanager
-def writing(cluster: Cluster, settings: dict[str, Any], label: str) -> Iterator[Load]:
+def writing(cluster: SecureCluster, settings: dict[str, Any], label: str) -> Iterator[Load]:
     """Checks at the end that the log has each record once and in order."""
     load = Load(settings, label)
     load.start()
@@ -63,36 +62,32 @@ def writing(cluster: Cluster, settings: dict[str, Any], label: str) -> Iterator[
     load.stopped.set()
     load.join(TIMEOUT_S)
     equal((load.producer.flush(TIMEOUT_S), load.errors), (0, []))
+    cluster.wait_for_leaders()
     stored = cluster.sql(
         f"SELECT text(_value) FROM orders WHERE text(_value) LIKE '{label} %' ORDER BY _partition, _offset"
     )
     equal_lines(stored, [f"{label} {number}" for number in range(load.sent)] * PARTITIONS)
 
 
-def restart(node: HostNode, load: Load, kills: bool = False) -> None:
+def restart(node: Node, load: Load, kills: bool = False) -> None:
     if kills:
         node.kill()
         load.wait_for_progress()
-    node.restart()
+    else:
+        node.stop()
+    node.start()
     load.wait_for_progress()
 
 
 def migration_loses_nothing(site: Site) -> None:
     """The steps of "From --insecure without downtime" in docs/security.md."""
-    cluster = Cluster(site, 3)
+    cluster = SecureCluster(site, 3)
     for node in cluster.nodes:
         node.settings["insecure"] = "true"
-    cluster.start_nodes()
-    create = [
-        "log",
-        "create",
-        "orders",
-        f"--partitions={PARTITIONS}",
-        "--replication-factor=3",
-        PLAIN_SERVER,
-    ]
-    eventually(lambda: cluster.try_run(*create), lambda ended: ended.returncode == 0, "the log")
-    with writing(cluster, {"bootstrap.servers": cluster.bootstrap}, "readable") as load:
+    cluster.start_processes()
+    copies = [f"--partitions={PARTITIONS}", "--replication-factor=3"]
+    cluster.run("log", "create", "orders", *copies, PLAIN_SERVER)
+    with writing(cluster, {"bootstrap.servers": cluster.bootstrap()}, "readable") as load:
         assert all("without encryption" in node.log.read_text() for node in cluster.nodes)
         assert "unauthenticated" in cluster.try_run("user", "create", "early", PLAIN_SERVER).stderr
         cluster.login()
@@ -109,10 +104,11 @@ def migration_loses_nothing(site: Site) -> None:
     with writing(cluster, cluster.kafka_settings("shop"), "encrypted") as load:
         for index in (1, 0, 2, 3):
             node = cluster.nodes[index]
-            assert f"host-{node.host[-1]}" in str(cluster.get("/v1/cluster")["warnings"])
+            assert node.name in str(cluster.get("/v1/cluster")["warnings"])
             del node.settings["insecure"]
             restart(node, load, kills=index == 2)
         cluster.wait_for_links()
+        cluster.wait_for_leaders()
         assert "without a login" not in cluster.run("status")
         with capture() as packets:
             load.wait_for_progress()
@@ -122,12 +118,12 @@ def migration_loses_nothing(site: Site) -> None:
 
 def rotation_loses_nothing(site: Site) -> None:
     """After each step, one node gets the file first, and must link to those that lack it."""
-    cluster = Cluster(site, 3).start()
+    cluster = SecureCluster(site, 3).start()
     cluster.run("log", "create", "orders", f"--partitions={PARTITIONS}")
     cluster.add_user("shop", "--produce --log orders")
     old_token, old_cookie = cluster.admin, Path("cookie").read_text()
 
-    def rotate(first: HostNode, load: Load) -> None:
+    def rotate(first: Node, load: Load) -> None:
         cluster.run("cookie", "rotate", "cookie")
         cluster.copy_cookie(first)
         restart(first, load, kills=True)
@@ -137,16 +133,17 @@ def rotation_loses_nothing(site: Site) -> None:
         cluster.login()
 
     with writing(cluster, cluster.kafka_settings("shop"), "one-ca") as load:
-        rotate(cluster.pyramids[0], load)
+        rotate(cluster.pyramids["pyramid-1"], load)
     with writing(cluster, cluster.kafka_settings("shop"), "both-cas") as load:
-        rotate(cluster.pyramids[1], load)
+        rotate(cluster.pyramids["pyramid-2"], load)
         equal(cluster.open(old_token, "GET", "/v1/login").status, 200)
-        rotate(cluster.pyramids[2], load)
+        rotate(cluster.pyramids["pyramid-3"], load)
     for node in cluster.nodes:
         equal(cluster.open(old_token, "GET", "/v1/login", host=node.host).status, 401)
-    cluster.obelisk.restart()
+    cluster.obelisk.stop()
+    cluster.obelisk.start()
     cluster.wait_for_links()
-    stale = cluster.pyramids[0]
+    stale = cluster.pyramids["pyramid-1"]
     stale.kill()
     stale.cookie.write_text(old_cookie)
     logged = len(stale.log.read_text())

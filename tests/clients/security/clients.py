@@ -2,13 +2,11 @@
 
 import asyncio
 import json
-import os
 import shutil
 import subprocess
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 import aiokafka
@@ -16,24 +14,23 @@ import confluent_kafka
 import kafka
 from confluent_kafka import admin as confluent_admin
 from kafka import admin as python_admin
-from nodes import TIMEOUT_S
-from scenario.checks import equal
+from scenario.checks import TIMEOUT_S, equal
+from scenario.javascript import SCRIPTS, link_packages
+from scenario.secure import PASSWORD, SecureCluster
 from scenario.site import Site
-
-from .cluster import PASSWORD, Cluster
 
 MECHANISMS = ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"]
 # Produces the name of the log to it, and returns what a group of that name reads there.
-RoundTrip = Callable[[Cluster, str, str], str]
+RoundTrip = Callable[[SecureCluster, str, str], str]
 
 
-def with_kcat(cluster: Cluster, mechanism: str, log: str) -> str:
+def with_kcat(cluster: SecureCluster, mechanism: str, log: str) -> str:
     settings = cluster.kafka_settings("shop", mechanism)
     cluster.kcat(settings, "-P", "-t", log, stdin=log).check_returncode()
     return cluster.kcat(settings, "-G", log, "-o", "beginning", "-c1", log).stdout.strip()
 
 
-def with_confluent(cluster: Cluster, mechanism: str, log: str) -> str:
+def with_confluent(cluster: SecureCluster, mechanism: str, log: str) -> str:
     settings = cluster.kafka_settings("shop", mechanism)
     producer = confluent_kafka.Producer({**settings, "enable.idempotence": True})
     producer.produce(log, log)
@@ -49,12 +46,12 @@ def with_confluent(cluster: Cluster, mechanism: str, log: str) -> str:
     return (message.value() or b"").decode()
 
 
-def printed_settings(cluster: Cluster, user: str, client: str, log: str) -> Any:
+def printed_settings(cluster: SecureCluster, user: str, client: str, log: str) -> Any:
     flags = [f"--for={client}", "--password-file=-", f"--write-ca={log}.pem"]
     return json.loads(cluster.run("client-config", user, *flags, stdin=PASSWORD))
 
 
-def with_kafka_python(cluster: Cluster, mechanism: str, log: str) -> str:
+def with_kafka_python(cluster: SecureCluster, mechanism: str, log: str) -> str:
     settings = {
         **printed_settings(cluster, "shop", "kafka-python", log),
         "sasl_mechanism": mechanism,
@@ -74,7 +71,7 @@ def with_kafka_python(cluster: Cluster, mechanism: str, log: str) -> str:
     return value.decode()
 
 
-def with_aiokafka(cluster: Cluster, mechanism: str, log: str) -> str:
+def with_aiokafka(cluster: SecureCluster, mechanism: str, log: str) -> str:
     settings = {
         **printed_settings(cluster, "shop", "kafka-python", log),
         "sasl_mechanism": mechanism,
@@ -93,7 +90,7 @@ def with_aiokafka(cluster: Cluster, mechanism: str, log: str) -> str:
     return asyncio.run(asyncio.wait_for(round_trip(), TIMEOUT_S))
 
 
-def with_node(client: str, cluster: Cluster, mechanism: str, log: str) -> str:
+def with_node(client: str, cluster: SecureCluster, mechanism: str, log: str) -> str:
     settings = json.dumps(printed_settings(cluster, "shop", "kafkajs", log))
     command = ["node", f"node/{client}/login.mjs", mechanism, log]
     ended = subprocess.run(
@@ -113,12 +110,9 @@ CLIENTS: dict[str, RoundTrip] = {
 
 
 def all_clients_log_in(site: Site) -> None:
-    cluster = Cluster(site, group_rebalance_delay="0s").start()
-    # Node looks for packages in the folders above a file.
-    shutil.copytree(Path(__file__).parents[1] / "node", "node")
-    Path("node_modules").symlink_to(
-        Path(os.environ["CARGO_TARGET_DIR"]) / "clients-node/node_modules"
-    )
+    cluster = SecureCluster(site, group_rebalance_delay="0s").start()
+    shutil.copytree(SCRIPTS, "node")
+    link_packages(cluster.folder)
     cluster.add_user("shop", "--produce --consume --log shop-* --group shop-*")
 
     def check(client: str) -> None:
@@ -143,14 +137,14 @@ def all_clients_log_in(site: Site) -> None:
     manage_with_kafka_python(cluster)
 
 
-def check_reader(cluster: Cluster, user: str, may_read: bool) -> None:
+def check_reader(cluster: SecureCluster, user: str, may_read: bool) -> None:
     read = cluster.kcat(cluster.kafka_settings(user), "-C", "-e", "-t", "shop-kcat-PLAIN")
     assert (
         "shop-kcat-PLAIN" in read.stdout if may_read else "authorization failed" in read.stderr
     ), read
 
 
-def manage_with_confluent(cluster: Cluster) -> None:
+def manage_with_confluent(cluster: SecureCluster) -> None:
     api: Any = confluent_admin
     client = api.AdminClient(cluster.kafka_settings("operator"))
 
@@ -175,7 +169,7 @@ def manage_with_confluent(cluster: Cluster) -> None:
     check_reader(cluster, "first", False)
 
 
-def manage_with_kafka_python(cluster: Cluster) -> None:
+def manage_with_kafka_python(cluster: SecureCluster) -> None:
     api = python_admin
     client = api.KafkaAdminClient(**printed_settings(cluster, "operator", "kafka-python", "admin"))
     client.alter_user_scram_credentials(

@@ -9,30 +9,27 @@ import subprocess
 import time
 
 import confluent_kafka
-from nodes import TIMEOUT_S
-from scenario.checks import equal
+from scenario.checks import TIMEOUT_S, equal
+from scenario.secure import PASSWORD, SecureCluster, basic
 from scenario.site import Site
 
-from .cluster import PASSWORD, Cluster, basic
 from .identities import OpenIdProvider, certificate
 from .wire import KafkaConnection, error_codes
 
 
 def real_clients_use_each_method(site: Site) -> None:
-    cluster, provider = Cluster(site), OpenIdProvider()
-    cluster.pyramids[0].settings.update(
-        provider.settings, tls_client_ca_file=certificate("ca", "clients")[0]
-    )
+    cluster, provider = SecureCluster(site), OpenIdProvider()
+    cluster.settings.update(provider.settings, tls_client_ca_file=certificate("ca", "clients")[0])
     meter = certificate("meter", "meter", "ca")
     cluster.start()
     cluster.run("log", "create", "orders")
     cluster.run("log", "create", "bench")
-    cluster.run("bench", "produce", f"--bootstrap={cluster.bootstrap}", "--seconds=1")
+    cluster.run("bench", "produce", f"--bootstrap={cluster.bootstrap()}", "--seconds=1")
     cluster.add_user("shop")
     for user in ("shop", "meter", "oidc:robot"):
         cluster.run("grant", user, "--consume", "--log=orders")
     token = json.load(cluster.open(basic("shop"), "POST", "/v1/tokens"))
-    common = {"bootstrap.servers": cluster.bootstrap, "ssl.ca.location": str(cluster.ca_file)}
+    common = {"bootstrap.servers": cluster.bootstrap(), "ssl.ca.location": str(cluster.ca_file)}
     by_certificate = {
         **common,
         "security.protocol": "SSL",
@@ -56,7 +53,7 @@ def real_clients_use_each_method(site: Site) -> None:
     check_link_refuses(cluster, meter)
 
 
-def check_link_refuses(cluster: Cluster, files: tuple[str, str]) -> None:
+def check_link_refuses(cluster: SecureCluster, files: tuple[str, str]) -> None:
     context = cluster.tls(files)
     context.check_hostname = False
     try:
@@ -69,7 +66,7 @@ def check_link_refuses(cluster: Cluster, files: tuple[str, str]) -> None:
 
 
 def any_password_works_on_any_listener(site: Site) -> None:
-    cluster = Cluster(site, sql_addr="10.0.0.1:5433").start()
+    cluster = SecureCluster(site, sql_addr="10.0.0.1:5433").start()
     # SASLprep changes the accent, the space and the ligature.
     password = "cafe\u0301\u00a0\ufb01n:\u00bd"
     cluster.run("user", "create", "shop", "--password-file=-", stdin=password)

@@ -5,11 +5,9 @@ import re
 import subprocess
 from pathlib import Path
 
-from nodes import TIMEOUT_S, wait_until
-from scenario.checks import equal
+from scenario.checks import TIMEOUT_S, equal, wait_until
+from scenario.network import capture, create_hosts, on_host, routes_with
 from scenario.site import Site
-
-from .network import capture, create_hosts, on_host, routes_with
 
 TOUR = Path(__file__).parents[3] / "docs/tour.md"
 RECORD = "a private order"

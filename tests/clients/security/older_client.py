@@ -7,12 +7,11 @@ import sys
 from pathlib import Path
 
 from kafka.record.default_records import DefaultRecordBatchBuilder
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.secure import PASSWORD, SecureCluster
 from scenario.site import Site
 
 from .clients import MECHANISMS
-from .cluster import PASSWORD, Cluster
 from .wire import KafkaConnection, error_codes, produce_fields
 
 # It prints the keys up to the end of the log.
@@ -30,10 +29,10 @@ while consumer.position(partition) < end:
 SESSIONS = 1_100
 
 
-def consume(cluster: Cluster, mechanism: str, password: str = PASSWORD) -> list[str] | str:
+def consume(cluster: SecureCluster, mechanism: str, password: str = PASSWORD) -> list[str] | str:
     """Returns the keys, or the error."""
     settings = {
-        "bootstrap_servers": cluster.bootstrap,
+        "bootstrap_servers": cluster.bootstrap(),
         "security_protocol": "SASL_SSL",
         "ssl_cafile": str(cluster.ca_file),
         "max_partition_fetch_bytes": 1,
@@ -56,7 +55,7 @@ def consume(cluster: Cluster, mechanism: str, password: str = PASSWORD) -> list[
     return ended.stderr if ended.returncode else ended.stdout.split()
 
 
-def produce_in_sessions(cluster: Cluster) -> None:
+def produce_in_sessions(cluster: SecureCluster) -> None:
     """Compaction keeps an empty batch for each session."""
     connection = KafkaConnection("10.0.0.1", cluster.tls()).login("shop")
     for _ in range(SESSIONS):
@@ -68,7 +67,7 @@ def produce_in_sessions(cluster: Cluster) -> None:
 
 
 def it_reads_only_written_records(site: Site) -> None:
-    cluster = Cluster(site).start()
+    cluster = SecureCluster(site).start()
     cluster.add_user("shop", "--produce --consume --log prices")
     cluster.run("log", "create", "prices", "--set=segment.bytes=1048576")
     produce_in_sessions(cluster)

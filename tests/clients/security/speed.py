@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any
 
 from scenario import isolation
+from scenario.log import Log
+from scenario.secure import SecureCluster, basic
 from scenario.site import Site
-
-from .cluster import Cluster, basic
 
 ROUNDS = 7
 LOADS = {
@@ -24,15 +24,16 @@ LOADS = {
 }
 
 
-def restart(cluster: Cluster, is_secure: bool) -> None:
+def restart(cluster: SecureCluster, is_secure: bool) -> None:
     for node in cluster.nodes:
         node.kill()
         node.settings["insecure"] = str(not is_secure).lower()
-    cluster.start_nodes()
+    cluster.start_processes()
     cluster.wait_for_links()
+    cluster.wait_for_leaders()
 
 
-def measure(cluster: Cluster, copies: int, load: str, token: str | None) -> Any:
+def measure(cluster: SecureCluster, copies: int, load: str, token: str | None) -> Any:
     cluster.run("log", "create", "bench", f"--replication-factor={copies}")
     cluster.run("produce", "bench", stdin="first")
     login = {"PYRALOG_TOKEN": token, "PYRALOG_CA_FILE": str(cluster.ca_file)} if token else {}
@@ -42,7 +43,7 @@ def measure(cluster: Cluster, copies: int, load: str, token: str | None) -> Any:
         cluster.binary,
         "bench",
         "produce",
-        f"--bootstrap={cluster.leader('bench')}:9092",
+        f"--bootstrap={cluster.pyramids[Log(cluster, 'bench').leader()].kafka}",
         "--seconds=2",
         "-o",
         "json",
@@ -55,14 +56,14 @@ def measure(cluster: Cluster, copies: int, load: str, token: str | None) -> Any:
 
 
 @contextmanager
-def failing_logins(cluster: Cluster) -> Iterator[None]:
+def failing_logins(cluster: SecureCluster) -> Iterator[None]:
     ended = threading.Event()
 
     def guess(host: str) -> None:
         while not ended.is_set():
             cluster.open(basic("shop", "wrong password"), "GET", "/v1/login", host=host).read()
 
-    threads = [threading.Thread(target=guess, args=[node.host]) for node in cluster.pyramids * 4]
+    threads = [threading.Thread(target=guess, args=[node.host]) for node in cluster.running() * 4]
     for thread in threads:
         thread.start()
     yield
@@ -71,7 +72,7 @@ def failing_logins(cluster: Cluster) -> Iterator[None]:
         thread.join()
 
 
-def compare(cluster: Cluster) -> None:
+def compare(cluster: SecureCluster) -> None:
     cluster.add_user("shop", "--produce --log bench")
     token = json.load(cluster.open(basic("shop"), "POST", "/v1/tokens"))["token"]
     cases = [(copies, load, False) for load in LOADS for copies in (1, 3)]
@@ -103,7 +104,7 @@ def main() -> None:
     binary = os.path.abspath(sys.argv[1])
     if isolation.INSIDE in sys.argv:
         isolation.start_loopback()
-        return compare(Cluster(Site(binary, Path(sys.argv[2])), 3).start())
+        return compare(SecureCluster(Site(binary, Path(sys.argv[2])), 3).start())
     with tempfile.TemporaryDirectory(prefix="pyralog-security-") as folder:
         subprocess.run(isolation.command("security.speed", binary, folder), check=True)
 

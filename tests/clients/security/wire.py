@@ -11,9 +11,8 @@ from pathlib import Path
 from typing import Any
 
 import kafka
-from nodes import TIMEOUT_S
-
-from .cluster import PASSWORD
+from scenario.checks import TIMEOUT_S
+from scenario.secure import PASSWORD
 
 SCHEMAS = Path(kafka.__file__).parent / "protocol/schemas/resources"
 NUMBERS = {

@@ -5,12 +5,10 @@ from collections.abc import Iterable
 from contextlib import closing
 from typing import Any, NamedTuple
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually
-
-from .cluster import Cluster
+from scenario.checks import TIMEOUT_S, equal
+from scenario.cluster import Cluster
 
 
 class Record(NamedTuple):
@@ -36,7 +34,7 @@ def produce(cluster: Cluster, log: str, records: Iterable[Record]) -> None:
     producer = Producer({**client_settings(cluster), **settings})
     for record in records:
         producer.produce(log, record.value, record.key, timestamp=record.timestamp_ms)
-    equal((producer.flush(2 * TIMEOUT_S), errors), (0, []))
+    equal((producer.flush(TIMEOUT_S), errors), (0, []))
 
 
 def kcat_command(cluster: Cluster, log: str, *flags: str) -> list[str]:
@@ -50,27 +48,17 @@ def kcat(cluster: Cluster, log: str, start: str = "beginning", partition: int = 
     """Each line has offset, timestamp, key and value."""
     flags = ["-p", str(partition), "-o", start, "-Z", "-f", "%o %T %k %s\n"]
     command = kcat_command(cluster, log, *flags)
-    return subprocess.check_output(command, text=True, timeout=2 * TIMEOUT_S).splitlines()
+    return subprocess.check_output(command, text=True, timeout=TIMEOUT_S).splitlines()
 
 
 def delete_records(cluster: Cluster, log: str, before: int) -> None:
-    def attempt() -> object:
-        admin = AdminClient(client_settings(cluster))
-        [result] = admin.delete_records(
-            [TopicPartition(log, 0, before)], request_timeout=15
-        ).values()
-        return result.exception() or result.result().low_watermark
-
-    eventually(attempt, lambda start: start == before, "DeleteRecords")
+    admin, place = AdminClient(client_settings(cluster)), TopicPartition(log, 0, before)
+    timeouts = {"request_timeout": TIMEOUT_S, "operation_timeout": TIMEOUT_S}
+    [result] = admin.delete_records([place], **timeouts).values()
+    equal(result.result().low_watermark, before)
 
 
 def commit(cluster: Cluster, log: str, group: str, offset: int) -> None:
-    def attempt() -> object:
-        with closing(Consumer({**client_settings(cluster), "group.id": group})) as consumer:
-            try:
-                offsets = [TopicPartition(log, 0, offset)]
-                return consumer.commit(offsets=offsets, asynchronous=False)[0].error
-            except KafkaException as error:
-                return error
-
-    eventually(attempt, lambda error: error is None, f"the commit of {group}")
+    with closing(Consumer({**client_settings(cluster), "group.id": group})) as consumer:
+        offsets = [TopicPartition(log, 0, offset)]
+        equal(consumer.commit(offsets=offsets, asynchronous=False)[0].error, None)

@@ -4,10 +4,10 @@ import os
 import time
 
 from scenario.checks import equal, equal_lines
+from scenario.cluster import Cluster
+from scenario.log import Log
 
 from . import kafka
-from .cluster import Cluster
-from .log import Log
 
 VALUE_BYTES = 1000
 

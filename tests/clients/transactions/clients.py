@@ -13,7 +13,7 @@ from confluent_kafka import (
     Producer,
     TopicPartition,
 )
-from nodes import TIMEOUT_S, wait_until
+from scenario.checks import TIMEOUT_S, wait_until
 
 # No transaction with this timeout expires during a scenario.
 LONG_TIMEOUT_MS = 900_000
@@ -40,7 +40,7 @@ def settings(servers: str) -> dict[str, Any]:
 
 
 def repeat(call: Callable[[float], object]) -> None:
-    """Repeats a call of the transactional API while its error is retriable."""
+    """For calls of the transactional API during faults. Repeats them while their error is retriable."""
 
     def succeeds() -> bool:
         try:
@@ -57,7 +57,7 @@ def repeat(call: Callable[[float], object]) -> None:
 def transactional_producer(servers: str, name: str, timeout_ms: int = LONG_TIMEOUT_MS) -> Producer:
     own = {"transactional.id": name, "transaction.timeout.ms": timeout_ms, "batch.size": 30_000}
     producer = Producer({**settings(servers), **own, "logger": SILENT})
-    repeat(producer.init_transactions)
+    producer.init_transactions(TIMEOUT_S)
     return producer
 
 

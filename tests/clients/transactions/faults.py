@@ -6,8 +6,8 @@ from itertools import product
 from random import Random
 
 from scenario.checks import eventually, note
-from tiering.cluster import Cluster
-from tiering.log import Log
+from scenario.cluster import Cluster
+from scenario.log import Log
 
 from .workers import Workers
 
@@ -51,7 +51,7 @@ class Faults:
                 cluster.resume(name)
         if len(cluster.away) == 1:
             self.wait_for_commits(any)
-        cluster.start(*cluster.away)
+        cluster.start_pyramids(*cluster.away)
 
     def coordinator(self) -> str:
         """The node that coordinates the first worker, whose name is its transactional id."""

@@ -7,13 +7,12 @@ from itertools import takewhile
 from typing import Self
 
 from confluent_kafka import Message, Producer
-from nodes import TIMEOUT_S
-from scenario.checks import equal, equal_lines, eventually
+from scenario.checks import TIMEOUT_S, equal, equal_lines, eventually
+from scenario.cluster import Cluster, error_of
+from scenario.log import Log
 from tiering import kafka
-from tiering.cluster import Cluster, error_of
-from tiering.log import Log
 
-from .clients import idempotent_producer, read_all, repeat, transactional_producer
+from .clients import idempotent_producer, read_all, transactional_producer
 
 Outcome = Enum("Outcome", "OPEN COMMITTED ABORTED")
 
@@ -135,11 +134,11 @@ class Writer:
         return self
 
     def commit(self) -> None:
-        repeat(self.producer.commit_transaction)
+        self.producer.commit_transaction(TIMEOUT_S)
         self.decide(Outcome.COMMITTED)
 
     def abort(self) -> None:
-        repeat(self.producer.abort_transaction)
+        self.producer.abort_transaction(TIMEOUT_S)
         self.decide(Outcome.ABORTED)
 
     def decide(self, outcome: Outcome) -> None:

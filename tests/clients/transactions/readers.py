@@ -1,8 +1,8 @@
 """Kafka, HTTP, the command line, lookups and SQL show no aborted or open record."""
 
 from scenario.checks import equal, note
+from scenario.cluster import Cluster
 from scenario.site import Site
-from tiering.cluster import Cluster
 
 from .clients import LONG_TIMEOUT_MS
 from .faults import wait_until_none_is_open
@@ -10,7 +10,7 @@ from .known_log import KnownLog, Writer, interleave
 
 
 def only_committed_records_are_read(site: Site) -> None:
-    cluster = Cluster(site, None, 3)
+    cluster = Cluster(site, 3).start()
     log = KnownLog(cluster, "events", 1000).create({"segment.bytes": "65536"})
     first, second = Writer(log, "first"), Writer(log, "second")
     note("an open transaction in a log without markers")
@@ -31,12 +31,14 @@ def only_committed_records_are_read(site: Site) -> None:
     log.write("plain")
     log.check()
     cluster.kill(leader := log.leader())
-    log.check()
-    cluster.start(leader)
+    with cluster.expecting_outages():
+        log.check()
+    cluster.start_pyramids(leader)
     for name in cluster.pyramids:
         cluster.kill(name)
-    cluster.start(*cluster.pyramids)
-    log.check()
+    cluster.start_pyramids(*cluster.pyramids)
+    with cluster.expecting_outages():
+        log.check()
     first.write("shared").commit()
     log.check()
 

@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 
 from confluent_kafka import Consumer, TopicPartition
 from scenario.checks import equal, eventually, note
+from scenario.cluster import Cluster
+from scenario.log import BACKED_UP, TIERED, Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import BACKED_UP, TIERED, Log
 from tiering.servers.s3 import Minio
 
 from .background import repeating
@@ -115,7 +115,7 @@ def check_shop(cluster: Cluster) -> None:
 
 def each_order_has_its_outputs(site: Site) -> None:
     chance, numbers = random.Random(site.seed), itertools.count()
-    old = Cluster(site, store := Minio(site.folder), 3, tier_interval="1s")
+    old = Cluster(site, 3, store := Minio(site.folder), tier_interval="1s").start()
     for log in ["orders", "invoices", "receipts", "shipments"]:
         Log(old, log).create(TIERED)
     Log(old, "notices").create(BACKED_UP)
@@ -141,7 +141,7 @@ def each_order_has_its_outputs(site: Site) -> None:
     customers.purge()
 
     for pyramids, flags in [(3, []), (1, [until(chance.choice(times[1:-1]))])]:
-        new = Cluster(site, store, pyramids)
+        new = Cluster(site, pyramids, store).start()
         new.run("restore", "--from", old.id, *flags)
         check_shop(new)
         new.destroy()

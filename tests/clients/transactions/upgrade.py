@@ -1,8 +1,8 @@
 """The checks of readers and transactions in `rolling_upgrade.py`."""
 
-from nodes import TIMEOUT_S, Node
-from scenario.checks import equal, eventually
-from tiering.servers.web import send
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.node import Node
+from scenario.web import send
 
 from .clients import read_all, repeat, transactional_producer
 
@@ -20,11 +20,13 @@ def prepare(pyramid: Node) -> None:
 
 
 def sql(pyramid: Node, query: str) -> list[str]:
+    """Expects status 503 while partitions return to a restarted node."""
     response = eventually(
         lambda: send(pyramid.http, "POST", "/v1/sql", query.encode(), {"accept": "text/csv"}),
-        lambda one: one.status == 200,
+        lambda one: one.status != 503,
         f"{query} on {pyramid.name}",
     )
+    assert response.status == 200, response
     return response.body.decode().splitlines()[1:]
 
 

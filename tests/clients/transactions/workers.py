@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from itertools import count
 from pathlib import Path
 
-from nodes import TIMEOUT_S
+from scenario.checks import TIMEOUT_S
+from scenario.cluster import Cluster
 from scenario.runner import tail
-from tiering.cluster import Cluster
 
 # A worker ends with this code after an error that the faults explain.
 EXIT_RESTART = 75

@@ -1,4 +1,4 @@
-// The part of kafkajs in any_node.py: writes numbers, reads them in a group, and prints them.
+// The part of kafkajs in kafka_clients/any_node.py: writes numbers, reads them in a group, and prints them.
 
 import { Kafka, logLevel } from 'kafkajs'
 

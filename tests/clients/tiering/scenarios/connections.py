@@ -3,14 +3,14 @@
 import shutil
 import ssl
 
-from ports import HOST
+from scenario.cluster import Cluster
+from scenario.ports import HOST
 from scenario.site import Site
+from scenario.web import serve
 from security.identities import certificate
 
-from ..cluster import Cluster
 from ..servers import s3
 from ..servers.gcs import Gcs
-from ..servers.web import serve
 from .outages import check_recovery, cold_log
 
 
@@ -21,7 +21,7 @@ def private_authority(site: Site) -> None:
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(*certificate(str(site.folder / "store"), "store", authority, host=HOST))
     endpoint = f"https://{serve(store.respond, tls)}"
-    cluster = Cluster(site, store, tier_endpoint=endpoint, tier_ca_file=trusted)
+    cluster = Cluster(site, 1, store, tier_endpoint=endpoint, tier_ca_file=trusted).start()
     cluster.wait_for_error("tier-unavailable", "tier_ca_file")
     shutil.copy(right, trusted)
     check_recovery(cold_log(cluster))
@@ -29,8 +29,8 @@ def private_authority(site: Site) -> None:
 
 def platform_options(site: Site) -> None:
     store = s3.S3(site.folder)
-    cluster = Cluster(site, None)
-    cluster.variables = {
+    cluster = Cluster(site).start()
+    cluster.running()[0].variables = {
         **{name.upper(): value for name, value in s3.KEY.items()},
         "AWS_ENDPOINT": store.endpoint,
         "AWS_ALLOW_HTTP": "true",

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import zstandard
 from scenario.checks import equal, equal_lines, eventually
+from scenario.cluster import Cluster
+from scenario.log import TIERED, Log, folder_bytes
 from scenario.site import Site
 
 from .. import kafka
-from ..cluster import Cluster
-from ..log import TIERED, Log, folder_bytes
 from ..servers.s3 import S3
 
 DATA = Path(__file__).resolve().parents[4] / "examples/data"
@@ -38,8 +38,8 @@ def read_flights(file: str) -> list[kafka.Record]:
         return [kafka.Record(row["tailnum"], document(row), FIRST_MS + at) for at, row in rows]
 
 
-def compare(site: Site, file: str) -> None:
-    cluster = Cluster(site, S3(site.folder), 3, tier_interval="1s")
+def compare(file: str, site: Site) -> None:
+    cluster = Cluster(site, 3, S3(site.folder), tier_interval="1s").start()
     flights = read_flights(file)
     fields = {"partitions": PARTITIONS, "schema": (DATA / "flights.sql").read_text()}
     # A segment has about a hundredth of a partition, or the smallest size.
@@ -58,13 +58,14 @@ def compare(site: Site, file: str) -> None:
 
     [added] = cluster.add_pyramids(1)
     cluster.run("node", "replace", "pyramid-1", "--with", added)
-    eventually(
-        tiered.partitions,
-        lambda all_: any(one["leader"] == added for one in all_),
-        "the new leader",
-    )
-    for log in [tiered, plain]:
-        log.wait_in_sync()
+    with cluster.expecting_outages():
+        eventually(
+            tiered.partitions,
+            lambda all_: any(one["leader"] == added for one in all_),
+            "the new leader",
+        )
+        for log in [tiered, plain]:
+            log.wait_in_sync()
     compare_keys(tiered, plain, flights)
     equal(compare_records(tiered, plain), len(flights))
     tiered.verify()

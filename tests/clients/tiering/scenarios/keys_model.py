@@ -12,11 +12,11 @@ from random import Random
 from typing import NamedTuple
 
 from scenario.checks import eventually, note
+from scenario.cluster import Cluster, error_of
+from scenario.log import BACKED_UP, TIERED, Log
 from scenario.site import Site
 
 from .. import kafka
-from ..cluster import Cluster, error_of
-from ..log import BACKED_UP, TIERED, Log
 from ..servers.folder import Folder
 
 KEYS = [f"key-{number}" for number in range(200)]
@@ -152,20 +152,13 @@ class ModelledLog(Log):
 
 
 def take_away(cluster: Cluster, name: str, fault: str) -> None:
-    if fault == "kill":
-        cluster.kill(name)
-    elif fault == "pause":
-        cluster.pause(name)
-    else:
-        note(f"stopping {name}")
-        cluster.away.add(name)
-        cluster.pyramids[name].stop()
+    {"kill": cluster.kill, "stop": cluster.stop, "pause": cluster.pause}[fault](name)
 
 
 def reads_agree(site: Site) -> None:
     note(f"seed {site.seed}")
     random = Random(site.seed)
-    cluster = Cluster(site, Folder(site.folder), pyramids=3)
+    cluster = Cluster(site, 3, Folder(site.folder)).start()
     logs = compacted, expiring, tiered = [
         ModelledLog(site, cluster, name, settings)
         for name, settings in [("compacted", COMPACTED), ("expiring", EXPIRING), ("tiered", TIERED)]
@@ -174,31 +167,32 @@ def reads_agree(site: Site) -> None:
     works = [ModelledLog.check_state, ModelledLog.write]
     rounds = [(fault, work) for fault in FAULTS for work in works]
     random.shuffle(rounds)
-    for fault, work in rounds:
-        for log in logs:
-            log.write()
-            if random.random() < 0.5:
-                log.wake_cleanup()
-        victim = random.choice(logs).leader()
-        with ThreadPoolExecutor() as pool:
-            clients = [pool.submit(work, log) for log in logs]
-            time.sleep(random.uniform(0, 0.3))
-            take_away(cluster, victim, fault)
+    with cluster.expecting_outages():
+        for fault, work in rounds:
             for log in logs:
-                log.leader()
-            # A client may be waiting for the paused node.
-            if fault == "pause":
-                cluster.resume(victim)
-            for client in clients:
-                client.result()
-        for log in logs:
-            log.check_scans()
-            log.write()
-        if fault != "pause":
-            cluster.start(victim)
-        for log in logs:
-            log.check_state()
-            log.wait_in_sync()
+                log.write()
+                if random.random() < 0.5:
+                    log.wake_cleanup()
+            victim = random.choice(logs).leader()
+            with ThreadPoolExecutor() as pool:
+                clients = [pool.submit(work, log) for log in logs]
+                time.sleep(random.uniform(0, 0.3))
+                take_away(cluster, victim, fault)
+                for log in logs:
+                    log.leader()
+                # A client may be waiting for the paused node.
+                if fault == "pause":
+                    cluster.resume(victim)
+                for client in clients:
+                    client.result()
+            for log in logs:
+                log.check_scans()
+                log.write()
+            if fault != "pause":
+                cluster.start_pyramids(victim)
+            for log in logs:
+                log.check_state()
+                log.wait_in_sync()
 
     tiered.wait_cold(local_records_max=len(tiered.written) // 2)
     for log in compacted, expiring:

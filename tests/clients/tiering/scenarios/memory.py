@@ -2,15 +2,13 @@
 
 import os
 import subprocess
-from pathlib import Path
 
-from nodes import TIMEOUT_S, Node
-from scenario.checks import equal
+from scenario.checks import TIMEOUT_S, equal
+from scenario.cluster import Cluster
+from scenario.log import TIERED, Log
 from scenario.site import Site
 
 from .. import kafka
-from ..cluster import Cluster
-from ..log import TIERED, Log
 from ..servers.gcs import Gcs
 
 MIB = 1 << 20
@@ -19,28 +17,22 @@ VALUE_BYTES = MIB // 4
 RECORDS = 11 * TIER_MEMORY // VALUE_BYTES
 
 
-def heap_bytes(node: Node) -> int:
-    """Resident memory without the pages of files."""
-    status = Path(f"/proc/{node.pid}/status").read_text()
-    return int(status.split("RssAnon:")[1].split()[0]) * 1024
-
-
 def stays_flat(site: Site) -> None:
-    cluster = Cluster(site, Gcs(site.folder), tier_memory=str(TIER_MEMORY))
+    cluster = Cluster(site, 1, Gcs(site.folder), tier_memory=str(TIER_MEMORY)).start()
     log = Log(cluster, "large").create({**TIERED, "segment.bytes": str(4 * MIB)})
     values = (os.urandom(VALUE_BYTES // 2).hex() for _ in range(RECORDS))
     kafka.produce(cluster, log.name, (kafka.Record("key", value, 0) for value in values))
     log.wait_cold(TIER_MEMORY // VALUE_BYTES)
     cluster.restart()
     [node] = cluster.running()
-    idle, heap, cache = heap_bytes(node), [], []
+    idle, heap, cache = node.memory_bytes(), [], []
     command = kafka.kcat_command(cluster, log.name, "-o", "0", "-u", "-f", "%o %S\n")
     # A short queue keeps the fetches close to the lines that are printed.
     command = ["timeout", str(2 * TIMEOUT_S), *command, "-Xqueued.max.messages.kbytes=16384"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as consumer:
         for offset, line in enumerate(consumer.stdout or []):
             equal(line, f"{offset} {VALUE_BYTES}\n")
-            heap.append(heap_bytes(node))
+            heap.append(node.memory_bytes())
             if offset % 32 == 0:
                 cache.append(cluster.metric("cache_bytes"))
     equal(len(heap), RECORDS)

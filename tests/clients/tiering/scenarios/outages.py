@@ -3,16 +3,16 @@
 from pathlib import Path
 
 from scenario.checks import equal, eventually
+from scenario.cluster import Cluster, error_of
+from scenario.log import BACKED_UP, SEGMENT_BYTES, TIERED
 from scenario.site import Site
+from scenario.store import BUCKET, PREFIX, Store, write_key
 
-from ..cluster import Cluster, error_of
 from ..known_log import KnownLog
-from ..log import BACKED_UP, SEGMENT_BYTES, TIERED
 from ..servers import azure
 from ..servers.gcs import Gcs
 from ..servers.s3 import S3
 from ..servers.service_account import ServiceAccount
-from ..servers.store import BUCKET, PREFIX, Store, write_key
 
 
 def cold_log(cluster: Cluster) -> KnownLog:
@@ -49,12 +49,12 @@ def check_recovery(log: KnownLog) -> None:
 
 
 def wrong_setting(site: Site, store: Store, key: str, value: str, causes: list[str]) -> None:
-    cluster = Cluster(site, store)
+    cluster = Cluster(site, 1, store).start()
     log = cold_log(cluster)
     cluster.restart(**{key: value})
     check_local_work(log)
     cluster.wait_for_error("tier-unavailable", *causes)
-    error = error_of(cluster.request_once("GET", f"{log.path}/records?from=0&limit=1"))
+    error = error_of(cluster.try_request("GET", f"{log.path}/records?from=0&limit=1"))
     equal(error.get("code"), "tier-unavailable")
     del cluster.settings[key]
     cluster.restart()
@@ -73,7 +73,7 @@ def wrong_azure_key(site: Site) -> None:
 
 def renewed_key(site: Site) -> None:
     store = azure.Azure(site.folder)
-    cluster, file = Cluster(site, store), Path(store.key_file)
+    cluster, file = Cluster(site, 1, store).start(), Path(store.key_file)
     log = cold_log(cluster)
     file.write_text("")
     cluster.wait_for_error("tier-unavailable", "the last key stays")
@@ -85,14 +85,14 @@ def renewed_key(site: Site) -> None:
 
 
 def archived_object(site: Site) -> None:
-    cluster = Cluster(site, store := S3(site.folder))
+    cluster = Cluster(site, 1, store := S3(site.folder)).start()
     log = cold_log(cluster)
     for name in cluster.objects(log.prefix + "objects/"):
         place = {"Bucket": BUCKET, "Key": name}
         store.client.copy_object(**place, CopySource=place, StorageClass="GLACIER")
     cluster.restart()
     eventually(
-        lambda: error_of(cluster.request_once("GET", f"{log.path}/records?from=0&limit=1")),
+        lambda: error_of(cluster.try_request("GET", f"{log.path}/records?from=0&limit=1")),
         lambda error: "archive class" in error["message"],
         "the cause",
     )
@@ -110,7 +110,7 @@ def check_tiering_is_refused(cluster: Cluster, code: str, cause: str) -> KnownLo
 
 def missing_bucket(site: Site) -> None:
     store = S3(site.folder)
-    cluster = Cluster(site, store, tier_url=f"s3://later/{PREFIX}")
+    cluster = Cluster(site, 1, store, tier_url=f"s3://later/{PREFIX}").start()
     log = check_tiering_is_refused(cluster, "tier-unavailable", "does not exist")
     store.client.create_bucket(Bucket="later")
     log.wait_uploaded()

@@ -1,20 +1,38 @@
 """Every kind of request, against one kind of store."""
 
 import json
-from collections.abc import Callable
-from pathlib import Path
 
 from scenario.checks import equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import SEGMENT_BYTES, TIERED
 from scenario.site import Site
+from scenario.store import Store
 
-from ..cluster import Cluster
 from ..known_log import KnownLog
-from ..log import SEGMENT_BYTES, TIERED
-from ..servers.store import Store
+from ..servers.azure import Azure
+from ..servers.folder import Folder
+from ..servers.gcs import Gcs
+from ..servers.s3 import S3
 
 
-def life_of_a_log(site: Site, start_store: Callable[[Path], Store]) -> None:
-    cluster = Cluster(site, start_store(site.folder))
+def life_in_s3(site: Site) -> None:
+    life_of_a_log(site, S3(site.folder))
+
+
+def life_in_azure(site: Site) -> None:
+    life_of_a_log(site, Azure(site.folder))
+
+
+def life_in_gcs(site: Site) -> None:
+    life_of_a_log(site, Gcs(site.folder))
+
+
+def life_in_a_folder(site: Site) -> None:
+    life_of_a_log(site, Folder(site.folder))
+
+
+def life_of_a_log(site: Site, store: Store) -> None:
+    cluster = Cluster(site, 1, store).start()
     log = KnownLog(cluster, "rides").create({**TIERED, "local.retention.ms": "1000"})
     for count in [300, 1500]:
         log.write(count)

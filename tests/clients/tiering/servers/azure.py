@@ -8,10 +8,9 @@ from pathlib import Path
 from urllib.parse import urlencode
 from xml.etree import ElementTree
 
-from ports import HOST, free_port
-
-from .store import BUCKET, PREFIX, start_server, write_key
-from .web import send
+from scenario.ports import HOST, free_port
+from scenario.store import BUCKET, PREFIX, start_server, write_key
+from scenario.web import send
 
 ACCOUNT = "account"
 KEY = b"a made-up key"

@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from .store import BUCKET, PREFIX
+from scenario.store import BUCKET, PREFIX
 
 
 class Folder:

@@ -8,9 +8,10 @@ from pathlib import Path
 from urllib.parse import unquote
 from xml.sax.saxutils import escape
 
+from scenario.store import BUCKET, PREFIX, write_key
+from scenario.web import Request, Response, serve
+
 from .service_account import ServiceAccount
-from .store import BUCKET, PREFIX, write_key
-from .web import Request, Response, serve
 
 
 @dataclass

@@ -9,9 +9,10 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from scenario.store import BUCKET
+from scenario.web import Request, Response, serve
+
 from .gcs import Gcs, error
-from .store import BUCKET
-from .web import Request, Response, serve
 
 
 @dataclass(frozen=True)

@@ -4,10 +4,8 @@ import shutil
 import sys
 from pathlib import Path
 
-import boto3
-from ports import HOST, free_port
-
-from .store import BUCKET, PREFIX, start_server, write_key
+from scenario.ports import HOST, free_port
+from scenario.store import BUCKET, PREFIX, start_server, write_key
 
 KEY = {"aws_access_key_id": "made-up-id", "aws_secret_access_key": "made-up-secret"}
 REGION = "us-east-1"
@@ -17,6 +15,9 @@ class S3:
     """moto, which does not check signatures."""
 
     def __init__(self, folder: Path) -> None:
+        # This import is slow, and most scenarios of this package need no S3.
+        import boto3
+
         port = free_port()
         self.start(port, folder)
         self.endpoint = f"http://{HOST}:{port}"

@@ -6,7 +6,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from ports import HOST
+from scenario.ports import HOST
 
 from .gcs import Gcs
 

@@ -4,8 +4,9 @@ import base64
 import os
 import time
 
-from ..cluster import Cluster
-from ..log import Log
+from scenario.cluster import Cluster
+from scenario.log import Log
+
 from ..servers.slow_line import SlowLine
 from .run import Run, report
 
@@ -19,7 +20,7 @@ def slow_line(run: Run) -> None:
     """Only the objects that a manifest names count. There is one round."""
     for partitions, records in BACKLOGS:
         line = SlowLine(run.site.folder, LINE_BYTES_PER_S)
-        cluster = Cluster(run.site, None)
+        cluster = Cluster(run.site).start()
         log = Log(cluster, "backlog").create({}, partitions=partitions)
         for at in range(partitions * records):
             value = base64.b85encode(os.urandom(RECORD_BYTES)).decode()

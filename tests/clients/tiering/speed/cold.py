@@ -6,13 +6,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from scenario.checks import equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import TIERED, Log
+from scenario.web import Request, Response, send, serve
 
-from ..cluster import Cluster
 from ..known_log import KnownLog
-from ..log import TIERED, Log
 from ..servers import gcs
 from ..servers.proxy import Proxy
-from ..servers.web import Request, Response, send, serve
 from .run import Run, bench, report, report_ratio
 
 MIB = 1 << 20
@@ -51,7 +51,7 @@ def plain_gets(blobs: dict[str, gcs.Blob]) -> float:
 
 def sequential_read(run: Run) -> None:
     proxy = Proxy(run.site.folder)
-    log = filled_log(run, Cluster(run.site, proxy, tier_interval="5m"), 0.001)
+    log = filled_log(run, Cluster(run.site, 1, proxy, tier_interval="5m").start(), 0.001)
     proxy.delay_s = DELAY_S
     cold, plain = [], []
     for side in run.alternate("node", "plain"):
@@ -67,7 +67,7 @@ def sequential_read(run: Run) -> None:
 def get(run: Run) -> None:
     """The log is one object. The first lookup loads its index, and each key has another block."""
     proxy = Proxy(run.site.folder)
-    cluster = Cluster(run.site, proxy, tier_interval="5m")
+    cluster = Cluster(run.site, 1, proxy, tier_interval="5m").start()
     log = KnownLog(cluster, "keys").create({**TIERED, "segment.bytes": str(MIB)})
     log.write(24_000)
     cluster.run("backup", "now")
@@ -92,7 +92,7 @@ def loopback_bytes() -> int:
 
 def new_replica(run: Run) -> None:
     """The traffic is all that the nodes, the bucket and this script send meanwhile."""
-    cluster = Cluster(run.site, gcs.Gcs(run.site.folder), 3, tier_interval="5m")
+    cluster = Cluster(run.site, 3, gcs.Gcs(run.site.folder), tier_interval="5m").start()
     log = filled_log(run, cluster, 0.05)
     [added] = cluster.add_pyramids(1)
     before = loopback_bytes()
@@ -103,8 +103,7 @@ def new_replica(run: Run) -> None:
     keys = cluster.pyramids[added].metric("pyralog_tier_downloaded_bytes_total")
     traffic = loopback_bytes() - before
     # A clean stop writes the records that are only in the WAL to their segments.
-    cluster.pyramids[added].stop()
-    cluster.away.add(added)
+    cluster.stop(added)
     for name, size, target in [
         ("traffic without keys", traffic - keys, "<= 0.1"),
         ("keys from the bucket", keys, ""),
@@ -116,7 +115,7 @@ def new_replica(run: Run) -> None:
 def idle(run: Run) -> None:
     """The time covers ten upload intervals, and no sweep."""
     proxy = Proxy(run.site.folder)
-    cluster = Cluster(run.site, proxy, 3, tier_interval="1s")
+    cluster = Cluster(run.site, 3, proxy, tier_interval="1s").start()
     log = KnownLog(cluster, "idle").create(TIERED)
     log.write(400)
     log.wait_cold()

@@ -4,12 +4,12 @@ from collections import defaultdict
 from dataclasses import replace
 
 from scenario.checks import eventually
+from scenario.cluster import Cluster
+from scenario.log import Log, folder_bytes
+from scenario.web import Request, Response
 
-from ..cluster import Cluster
-from ..log import Log, folder_bytes
 from ..servers.gcs import Gcs
 from ..servers.proxy import Proxy, down, healthy
-from ..servers.web import Request, Response
 from .run import Run, bench, report, report_ratio
 
 # The load generator repeats one batch. So single records compress well, and large batches do not.
@@ -31,8 +31,8 @@ class DiscardingGcs(Gcs):
 
 def uploading(run: Run) -> None:
     """The server of the bucket uses the same processors as the node."""
-    plain = Cluster(run.site, None)
-    backed_up = Cluster(run.site, DiscardingGcs(run.site.folder), tier_interval="500ms")
+    plain = Cluster(run.site).start()
+    backed_up = Cluster(run.site, 1, DiscardingGcs(run.site.folder), tier_interval="500ms").start()
     for load, flags in LOADS.items():
         rates: Figures = defaultdict(list)
         p99_ms: Figures = defaultdict(list)
@@ -55,7 +55,10 @@ def uploading(run: Run) -> None:
 
 def dead_bucket(run: Run) -> None:
     proxy = Proxy(run.site.folder)
-    plain, cut_off = Cluster(run.site, None), Cluster(run.site, proxy, tier_interval="500ms")
+    plain, cut_off = (
+        Cluster(run.site).start(),
+        Cluster(run.site, 1, proxy, tier_interval="500ms").start(),
+    )
     writes: Figures = defaultdict(list)
     reads: Figures = defaultdict(list)
     for cluster in run.alternate(plain, cut_off):

@@ -5,8 +5,9 @@ import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from ..cluster import Cluster
-from ..log import Log
+from scenario.cluster import Cluster
+from scenario.log import Log
+
 from ..servers.folder import Folder
 from .run import Run, bench, report, report_ratio
 
@@ -23,7 +24,7 @@ def pause_ms(cluster: Cluster) -> float:
 
 def restore_points(run: Run) -> None:
     """A round with a point also uploads the records of the load."""
-    cluster = Cluster(run.site, Folder(run.site.folder), 3, tier_interval="1h")
+    cluster = Cluster(run.site, 3, Folder(run.site.folder), tier_interval="1h").start()
     Log(cluster, "idle").create({}, partitions=PARTITIONS - 1)
     log = Log(cluster, "load").create({})
     cluster.run("backup", "now")

@@ -7,10 +7,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from nodes import TIMEOUT_S
+from scenario.checks import TIMEOUT_S
+from scenario.log import Log
 from scenario.site import Site
-
-from ..log import Log
 
 T = TypeVar("T")
 

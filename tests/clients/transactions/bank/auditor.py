@@ -4,9 +4,9 @@ import json
 import time
 from http.client import HTTPException
 
-from nodes import Node
-from tiering.cluster import RETRY_REMEDIES, error_of
-from tiering.servers.web import send
+from scenario.cluster import RETRY_REMEDIES, error_of
+from scenario.node import Node
+from scenario.web import send
 
 from .checker import Read
 from .history import LOGS, Entry

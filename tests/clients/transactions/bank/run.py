@@ -6,13 +6,13 @@ import time
 from collections import Counter
 from contextlib import closing
 
-from scenario.checks import equal_lines, eventually
+from scenario.checks import TIMEOUT_S, equal_lines, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 from ..background import repeating
-from ..clients import Reader, Record, read_all, repeat, transactional_producer
+from ..clients import Reader, Record, read_all, transactional_producer
 from ..faults import Faults, kill_obelisk_if_even, wait_until_none_is_open
 from ..workers import Workers
 from . import teller
@@ -29,12 +29,14 @@ def deposit(cluster: Cluster) -> Transfer:
     producer.begin_transaction()
     for entry in DEPOSITS:
         producer.produce(entry.log, entry.encode(), partition=entry.partition)
-    repeat(producer.commit_transaction)
+    producer.commit_transaction(TIMEOUT_S)
     return Transfer(DEPOSITS, commit_sent_at=0, acknowledged_at=time.monotonic())
 
 
-def transfers_are_atomic(seed: int, site: Site) -> None:
-    cluster = Cluster(site, None, 3)
+def transfers_are_atomic(has_obelisk: bool, site: Site) -> None:
+    # A run with an even seed has no Obelisk.
+    seed = 2 * site.seed - has_obelisk
+    cluster = Cluster(site, 3).start()
     # Transactions span segments, and restarts read sealed ones.
     settings = {"segment.ms": "3000"}
     logs = [
@@ -48,7 +50,10 @@ def transfers_are_atomic(seed: int, site: Site) -> None:
     kill_obelisk_if_even(cluster, seed)
     tellers = Workers(cluster, teller.__name__, names)
     auditors = [Auditor(node) for node in cluster.running()]
-    with closing(Reader(cluster.bootstrap(), LOGS, PARTITIONS)) as reader:
+    with (
+        cluster.expecting_outages(),
+        closing(Reader(cluster.bootstrap(), LOGS, PARTITIONS)) as reader,
+    ):
         with repeating(0.3, reader.poll, *(auditor.query for auditor in auditors)):
             with repeating(0.1, tellers.restart_ended):
                 Faults(seed, logs[0], tellers).run()

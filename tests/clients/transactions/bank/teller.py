@@ -7,8 +7,7 @@ from itertools import count
 from random import Random
 
 from confluent_kafka import KafkaError, KafkaException, Producer
-from nodes import TIMEOUT_S
-from scenario.checks import note
+from scenario.checks import TIMEOUT_S, note
 
 from ..clients import SHORT_TIMEOUT_MS, repeat, transactional_producer
 from ..workers import EXIT_RESTART

@@ -3,11 +3,10 @@
 from collections import Counter
 from itertools import count
 
-from nodes import TIMEOUT_S
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
 
 from ..background import repeating
 from ..clients import idempotent_producer, read_all
@@ -17,8 +16,9 @@ from . import worker
 from .worker import GROUP, INPUT, NEW_IDS, OUTPUT, PARTITIONS, SAME_ID
 
 
-def each_input_has_one_output(seed: int, site: Site) -> None:
-    cluster = Cluster(site, None, 3)
+def each_input_has_one_output(site: Site) -> None:
+    seed = site.seed
+    cluster = Cluster(site, 3).start()
     Log(cluster, INPUT).create({}, partitions=PARTITIONS)
     output = Log(cluster, OUTPUT).create({}, partitions=PARTITIONS)
     producer, numbers = idempotent_producer(cluster.bootstrap()), count()
@@ -29,7 +29,7 @@ def each_input_has_one_output(seed: int, site: Site) -> None:
 
     workers = Workers(cluster, worker.__name__, [SAME_ID, NEW_IDS])
     faults = Faults(seed, output, workers)
-    with repeating(0.1, workers.restart_ended):
+    with cluster.expecting_outages(), repeating(0.1, workers.restart_ended):
         with repeating(0.05, feed):
             faults.wait_for_commits(any)
             kill_obelisk_if_even(cluster, seed)
@@ -39,6 +39,7 @@ def each_input_has_one_output(seed: int, site: Site) -> None:
         query = f"SELECT sum(committed) FROM sys.group_offsets WHERE group_name = '{GROUP}'"
         eventually(lambda: cluster.sql(query), [str(inputs)].__eq__, f"{inputs} consumed inputs")
     workers.kill_all()
+    cluster.wait_for_leaders()
     wait_until_none_is_open(cluster)
     found = Counter(-int(one.value) for one in read_all(cluster.bootstrap(), [OUTPUT], PARTITIONS))
     expected = Counter(range(inputs))

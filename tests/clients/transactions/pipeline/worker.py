@@ -6,8 +6,7 @@ import time
 from functools import partial
 
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
-from nodes import TIMEOUT_S
-from scenario.checks import note
+from scenario.checks import TIMEOUT_S, note
 
 from ..clients import SHORT_TIMEOUT_MS, repeat, settings, transactional_producer
 from ..workers import EXIT_RESTART

@@ -6,8 +6,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from chain_speed.run import Run
+from scenario.cluster import Cluster
 from scenario.site import Site
-from tiering.cluster import Cluster
 
 from . import latency, throughput
 
@@ -22,7 +22,9 @@ def main() -> None:
 
         def start(binary: str) -> str:
             # The producer without timers does not follow a leader that moves.
-            cluster = Cluster(Site(binary, Path(folder)), None, 3, raft_election_timeout_ms="3000")
+            cluster = Cluster(
+                Site(binary, Path(folder)), 3, raft_election_timeout_ms="3000"
+            ).start()
             clusters.callback(cluster.destroy)
             return cluster.running()[0].kafka
 

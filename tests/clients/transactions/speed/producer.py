@@ -7,8 +7,7 @@ from collections import Counter
 from typing import Any
 
 from kafka.record.default_records import DefaultRecordBatchBuilder
-from nodes import TIMEOUT_S
-from scenario.checks import eventually
+from scenario.checks import TIMEOUT_S, eventually
 from security.wire import Codec, Fields, error_codes
 
 VALUE = bytes(1000)

@@ -6,8 +6,7 @@ from itertools import count
 
 from chain_speed.run import BATCHES, SINGLE, SMALL_BATCHES, Run, temporary_log
 from confluent_kafka import KafkaError, Producer
-from nodes import TIMEOUT_S
-from scenario.checks import equal
+from scenario.checks import TIMEOUT_S, equal
 
 from ..clients import settings
 

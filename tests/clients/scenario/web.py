@@ -4,13 +4,13 @@ import threading
 from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
-from http.client import HTTPConnection
+from http.client import HTTPConnection, HTTPSConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from ssl import SSLContext, SSLError
 from urllib.parse import parse_qsl, unquote, urlsplit
 
-from nodes import TIMEOUT_S
-from ports import HOST
+from .checks import TIMEOUT_S
+from .ports import HOST
 
 
 @dataclass
@@ -77,8 +77,14 @@ def send(
     target: str,
     body: bytes | None = None,
     headers: dict[str, str] | None = None,
+    tls: SSLContext | None = None,
 ) -> Response:
-    with closing(HTTPConnection(address, timeout=TIMEOUT_S)) as connection:
+    connection = (
+        HTTPSConnection(address, timeout=TIMEOUT_S, context=tls)
+        if tls
+        else HTTPConnection(address, timeout=TIMEOUT_S)
+    )
+    with closing(connection):
         connection.request(method, target, body, headers or {})
         response = connection.getresponse()
         return Response(response.status, response.read())

@@ -1,15 +1,15 @@
-"""Pyramids that build their column files soon, and connections to them."""
+"""Connections of PostgreSQL clients, and the settings that give a cluster its column files soon."""
 
 from collections.abc import Callable
 from typing import Any
 
 import psycopg
-from nodes import TIMEOUT_S, Node
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
+from scenario.cluster import Cluster
+from scenario.log import Log
+from scenario.node import Node
 from scenario.site import Site
-from tiering.cluster import Cluster
-from tiering.log import Log
-from tiering.servers.store import Store
+from scenario.store import Store
 
 Row = tuple[Any, ...]
 Connection = psycopg.Connection[Row]
@@ -20,7 +20,7 @@ ROWS_FROM_FILES = "pyralog_query_column_rows_read_total"
 
 def start(site: Site, pyramids: int = 1, store: Store | None = None, **settings: str) -> Cluster:
     own = {"sql_addr": "127.0.0.1:0", "column_files_delay": "500ms"}
-    return Cluster(site, store, pyramids, **{**own, **settings})
+    return Cluster(site, pyramids, store, **{**own, **settings}).start()
 
 
 def address(node: Node) -> str:

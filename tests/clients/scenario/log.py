@@ -7,8 +7,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Self
 
-from scenario.checks import eventually
-
+from .checks import eventually
 from .cluster import Cluster, error_of
 
 SEGMENT_BYTES = 65_536
@@ -33,7 +32,7 @@ class Log:
 
     def create(self, settings: dict[str, str], **fields: object) -> Self:
         body = {"name": self.name, "settings": settings, **fields}
-        self.cluster.request("POST", "/v1/logs", body, accept="log-exists")
+        self.cluster.request("POST", "/v1/logs", body)
         self.wait_in_sync()
         return self
 
@@ -41,7 +40,7 @@ class Log:
         self.cluster.request("PATCH", self.path, {"settings": settings})
 
     def delete(self) -> None:
-        self.cluster.request("DELETE", self.path, accept="log-not-found")
+        self.cluster.request("DELETE", self.path)
 
     @cached_property
     def number(self) -> int:

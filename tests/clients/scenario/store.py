@@ -5,8 +5,8 @@ import subprocess
 from pathlib import Path
 from typing import Protocol
 
-from nodes import wait_until
-from ports import HOST
+from .checks import wait_until
+from .ports import HOST
 
 BUCKET = "bucket"
 PREFIX = "some/prefix"

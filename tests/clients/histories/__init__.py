@@ -1,0 +1,1 @@
+"""Histories of consumer groups under kills, and their judge."""
