@@ -32,7 +32,6 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", HERE.parents[1] / "target"))
 THEMES = ["groups", "records", "admin", "transactions"]  # the longest first
 CLIENTS = ["kcat", "kafka_python", "kafkajs", "confluent", "aio", "platformatic"]
 AT_ONCE = 6  # most of the time, a suite waits
-SUITE_PATIENCE_S = 150
 
 
 def suites(addresses):
@@ -54,7 +53,10 @@ def suites(addresses):
 
 
 def run(name, command, report, nodes):
-    """Runs a suite to its end, then shows what it said. True if nothing failed."""
+    """Runs a suite to its end, then shows what it said. True if nothing failed.
+
+    Each check of a suite has a limit against hangs.
+    """
     environment = os.environ | {
         "CLIENTS_REPORT": str(report),
         "CLIENTS_NODES": str(nodes),
@@ -63,7 +65,7 @@ def run(name, command, report, nodes):
         "NODE_NO_WARNINGS": "1",
     }
     begun = time.monotonic()
-    process = subprocess.Popen(
+    process = subprocess.run(
         command,
         cwd=HERE / "python",
         env=environment,
@@ -71,12 +73,7 @@ def run(name, command, report, nodes):
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
     )
-    try:
-        said, _ = process.communicate(timeout=SUITE_PATIENCE_S)
-    except subprocess.TimeoutExpired:
-        process.kill()
-        said, _ = process.communicate()
-        said += f"FAILED {name}: not done within {SUITE_PATIENCE_S} s\n"
+    said = process.stdout
     if process.returncode and "FAILED " not in said:
         said += f"FAILED {name}: the suite ended with {process.returncode} before its last check\n"
     took_s = time.monotonic() - begun

@@ -5,6 +5,7 @@ from collections import Counter
 from random import Random
 
 from scenario.checks import equal, eventually
+from scenario.cluster import STEADY
 from scenario.site import Site
 from transactions.background import repeating
 
@@ -45,7 +46,9 @@ def all_ways_agree(site: Site) -> None:
     seed = site.seed
     events = Events(seed, PARTITIONS, 9_000)
     for pyramids in (1, 3):
-        cluster = start(site, pyramids, query_distribution_records=DISTRIBUTED_RECORDS)
+        cluster = start(
+            site, pyramids, None, query_distribution_records=DISTRIBUTED_RECORDS, **STEADY
+        )
         log = events.create(cluster, {})
         events.append(8_500)
         wait_for_files(log, 4_400)

@@ -146,10 +146,10 @@ def sessions_outlive_errors(site: Site) -> None:
     leaving.close()
     wait_for_running(0)
 
-    # An unread cursor has the only permit, until its deadline.
-    connection.execute("SET statement_timeout = '5s'")
+    # An unread cursor has the only permit, until another query needs it.
     with connection.transaction(), connection.cursor("unread") as cursor:
         cursor.execute("SELECT * FROM generate_series(1, 1000000000) WHERE value > %s", [0])
         equal(len(cursor.fetchmany(3)), 3)
         equal(rows(connect(node), "SELECT 1"), [(1,)])
+        connection.execute("SET LOCAL statement_timeout = '200ms'")
         fails("57014", "longer than", cursor.fetchall)

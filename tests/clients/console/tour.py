@@ -4,7 +4,7 @@ import re
 
 from playwright.sync_api import Page, expect
 from scenario.checks import equal, eventually
-from scenario.cluster import Cluster
+from scenario.cluster import STEADY, Cluster
 from scenario.log import Log
 from scenario.site import Site
 
@@ -58,7 +58,7 @@ def documents(numbers: range) -> list[str]:
 
 
 def each_view_does_its_job(site: Site) -> None:
-    cluster = Cluster(site, 3).start()
+    cluster = Cluster(site, 3, **STEADY).start()
     log = Log(cluster, "events")
     with open_console(f"http://{cluster.running()[0].http}/#/logs") as page:
         create_by_keyboard(page)

@@ -6,11 +6,11 @@ from scenario.checks import TIMEOUT_S, equal
 from scenario.secure import SecureCluster
 from scenario.site import Site
 
-from .group import CONSUMER, GROUP, Group
+from .group import CONSUMER, GROUP, NODE_SETTINGS, Group
 
 
 def patterns_follow_logs_and_rules(site: Site) -> None:
-    cluster = SecureCluster(site, group_heartbeat_interval="300ms").start()
+    cluster = SecureCluster(site, **NODE_SETTINGS).start()
     for log in ("eu-shop-1", "eu-secret", "us-shop"):
         cluster.run("log", "create", log)
     cluster.add_user("shop", f"--consume --log eu-shop* --log us-shop --group {GROUP}")

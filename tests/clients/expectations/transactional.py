@@ -80,13 +80,15 @@ def kafka_python_commits_no_expired_transaction(site: Site) -> None:
         producer = KafkaProducer(bootstrap_servers=cluster.bootstrap(), **own)
         producer.init_transactions()
         producer.begin_transaction()
-        producer.send("orders", b"first").get(TIMEOUT_S)
+        # On a slow machine, the transaction can expire before this record arrives.
+        producer.send("orders", b"first")
+        producer.flush(TIMEOUT_S)
         return producer
 
     expired, query = begin(3_000), "SELECT state FROM sys.transactions"
     eventually(lambda: cluster.sql(query), ["CompleteAbort"].__eq__, "the timeout")
-    expired.send("orders", b"second")
     with suppress(KafkaError):
+        expired.send("orders", b"second")
         expired.commit_transaction()
         raise AssertionError("the client reports the commit of an aborted transaction")
     begin(LONG_TIMEOUT_MS).commit_transaction()

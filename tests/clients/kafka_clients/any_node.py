@@ -17,7 +17,7 @@ import confluent_kafka
 import kafka
 from confluent_kafka.admin import AdminClient
 from scenario.checks import TIMEOUT_S
-from scenario.cluster import Cluster
+from scenario.cluster import STEADY, Cluster
 from scenario.javascript import copy_script
 from scenario.node import Node
 from scenario.site import Site
@@ -92,7 +92,7 @@ def check(name: str, client: Client, pyramid: Node) -> None:
 
 def each_client_works(site: Site) -> None:
     pyramids, script = (
-        Cluster(site, 3).start().running(),
+        Cluster(site, 3, **STEADY).start().running(),
         copy_script(site.folder, "kafkajs/any_node.mjs"),
     )
     clients: dict[str, Client] = {

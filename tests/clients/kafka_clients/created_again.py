@@ -2,9 +2,9 @@
 
 import signal
 
-from consumer_protocol.group import LOG, Group
+from consumer_protocol.group import LOG, NODE_SETTINGS, Group
 from scenario.checks import TIMEOUT_S, equal, eventually, note
-from scenario.cluster import Cluster
+from scenario.cluster import STEADY, Cluster
 from scenario.log import Log
 from scenario.site import Site
 from transactions.clients import idempotent_producer
@@ -22,7 +22,7 @@ def create_and_fill(cluster: Cluster, count: int) -> None:
 
 
 def a_consumer_begins_anew(site: Site) -> None:
-    cluster = Cluster(site, 3).start()
+    cluster = Cluster(site, 3, **STEADY, **NODE_SETTINGS).start()
     group, before = Group(site, cluster.bootstrap()), 0
     create_and_fill(cluster, 2)
     member = group.add_confluent({"debug": "topic,fetch", "enable.auto.commit": False})

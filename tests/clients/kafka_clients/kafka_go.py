@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from scenario.checks import TIMEOUT_S, equal, equal_lines, eventually
-from scenario.cluster import Cluster
+from scenario.cluster import STEADY, Cluster
 from scenario.log import Log
 from scenario.site import Site
 
@@ -21,7 +21,7 @@ def client(log: Log, *words: str, lines: Sequence[str] = ()) -> list[str]:
 
 
 def it_reads_what_was_written(site: Site) -> None:
-    cluster = Cluster(site, 3).start()
+    cluster = Cluster(site, 3, **STEADY).start()
     check_codecs_and_commits(Log(cluster, "orders").create({}, partitions=3))
     check_compaction(Log(cluster, "prices").create({"segment.bytes": "1048576"}))
 

@@ -1,7 +1,7 @@
 """An application moves to the new cluster."""
 
 from scenario.checks import equal, eventually
-from scenario.cluster import Cluster
+from scenario.cluster import STEADY, Cluster
 from scenario.log import Log
 from scenario.site import Site
 from tiering import kafka
@@ -18,7 +18,7 @@ def a_group_neither_skips_nor_repeats(site: Site) -> None:
     old = Cluster(site).start()
     Log(old, "orders").create({}, partitions=4)
     send(old.bootstrap(), "orders", range(100))
-    new = Mirror(site, old.bootstrap(), 3).start()
+    new = Mirror(site, old.bootstrap(), 3, **STEADY).start()
     new.mirror("create")
     member = Member(old.bootstrap(), "orders", "shop")
     processed = member.process(30)

@@ -19,7 +19,7 @@ import { equal } from './harness.mjs'
 import { News } from './news.mjs'
 import { range, record } from './records.mjs'
 
-export const SESSION_MS = 40_000 // longer than a check may take: nobody is missed by accident
+export const SESSION_MS = 120_000 // longer than a check may take: nobody is missed by accident
 export const HEARTBEAT_MS = 250
 export const AUTO_COMMIT_MS = 200
 

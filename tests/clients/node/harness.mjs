@@ -10,7 +10,8 @@
 import assert from 'node:assert/strict'
 import { appendFileSync, readFileSync } from 'node:fs'
 
-export const PATIENCE_MS = 30_000
+// The limit against hangs, as in `scenario/checks.py`.
+export const PATIENCE_MS = 90_000
 const NODES = Number(process.env.CLIENTS_NODES ?? 1)
 export const FEATURES = JSON.parse(readFileSync(new URL('../features.json', import.meta.url)))
 

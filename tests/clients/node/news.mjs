@@ -1,6 +1,6 @@
 // Waiting for what consumers tell: no clock is asked, every event is news.
 
-import { within } from './harness.mjs'
+import { PATIENCE_MS, within } from './harness.mjs'
 
 /** Something to wait at until a condition holds. */
 export class News {
@@ -30,7 +30,7 @@ export class News {
     this.#waiting.add(look)
     look()
     try {
-      await within(came, `never came: ${what}`, 28_000)
+      await within(came, `never came: ${what}`, PATIENCE_MS - 2_000)
     } finally {
       this.#waiting.delete(look)
     }

@@ -3,19 +3,19 @@
 // The topic, the group and the transactional id of a check have the same name.
 
 import assert from 'node:assert/strict'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { equal } from './harness.mjs'
 import { News } from './news.mjs'
 
 export const PARTITIONS = [0, 1]
 const ADMIN_FEATURES = ['list-transactions', 'describe-transactions', 'describe-producers']
-// A consumer has this long to deliver a record that it must not deliver.
-const QUIET_MS = 200
+// A consumer has this many fetches to deliver a record that it must not deliver.
+const QUIET_FETCHES = 4 * PARTITIONS.length
 
 /** The topic of a check, and what a consumer with `read_committed` has read of it. */
 class Topic {
   news = new News()
   records = []
+  fetches = 0
 
   constructor(name) {
     this.name = name
@@ -26,10 +26,16 @@ class Topic {
     this.news.tell()
   }
 
+  countFetch() {
+    this.fetches += 1
+    this.news.tell()
+  }
+
   async expect(...values) {
     const count = values.length * PARTITIONS.length
     await this.news.until(() => this.records.length >= count, `${count} records`)
-    await sleep(QUIET_MS)
+    const enough = this.fetches + QUIET_FETCHES
+    await this.news.until(() => this.fetches >= enough, 'further fetches')
     for (const partition of PARTITIONS) {
       const records = this.records.filter(record => record.partition === partition)
       const found = records.map(record => String(record.value))

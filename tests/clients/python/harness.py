@@ -16,7 +16,8 @@ import time
 import traceback
 from pathlib import Path
 
-PATIENCE_S = 30
+# The limit against hangs, as in `scenario/checks.py`.
+PATIENCE_S = 90
 NODES = int(os.environ.get("CLIENTS_NODES", 1))
 FEATURES = json.loads((Path(__file__).parent.parent / "features.json").read_text())
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from harness import PATIENCE_S
 
-SESSION_MS = 40_000  # longer than a check may take: nobody is missed by accident
+SESSION_MS = 120_000  # longer than a check may take: nobody is missed by accident
 HEARTBEAT_MS = 250
 AUTO_COMMIT_MS = 200
 

@@ -3,7 +3,7 @@
 from typing import Any
 
 from confluent_kafka import Producer, ShareConsumer
-from scenario.checks import equal, eventually
+from scenario.checks import TIMEOUT_S, equal, eventually
 from scenario.cluster import Cluster
 from scenario.log import Log
 from scenario.site import Site
@@ -14,14 +14,19 @@ from .group import Group, Job, values
 def responses_fit_the_limit_of_a_client(site: Site) -> None:
     cluster = Cluster(site).start()
     Log(cluster, "jobs").create({}, partitions=1)
-    group, address = Group(cluster).create("--attempts=1"), cluster.bootstrap()
+    group, address = Group(cluster).create("--attempts=1", "--lock=1h"), cluster.bootstrap()
     large, small = ["a" * 400_000, "b" * 400_000, "c" * 400_000], ["d" * 300] * 600
     for jobs, settings in (large, {"compression.type": "gzip"}), (small, {"batch.size": 1}):
-        limits = {"linger.ms": 200, "message.max.bytes": 2_000_000, "batch.size": 2_000_000}
+        # The flush ends the wait for more records.
+        limits = {
+            "linger.ms": 1000 * TIMEOUT_S,
+            "message.max.bytes": 2_000_000,
+            "batch.size": 2_000_000,
+        }
         producer = Producer({"bootstrap.servers": address, **limits, **settings})
         for job in jobs:
             producer.produce("jobs", job)
-        equal(producer.flush(60), 0)
+        equal(producer.flush(TIMEOUT_S), 0)
     equal(values(group.work(1)), large[:1])
     limits = {"fetch.max.bytes": 100_000, "message.max.bytes": 100_000}
     limits["receive.message.max.bytes"] = 110_000
@@ -44,7 +49,7 @@ def one_request_ends_the_locks_of_many_partitions(site: Site) -> None:
     producer = Producer({"bootstrap.servers": cluster.bootstrap()})
     for partition in range(partitions):
         producer.produce("jobs", "a", partition=partition)
-    equal(producer.flush(90), 0)
+    equal(producer.flush(TIMEOUT_S), 0)
     group = Group(cluster).create("--lock=1h")
     jobs: list[Job] = []
     while (before := len(jobs)) < partitions:

@@ -22,6 +22,8 @@ EXIT_RETRY = 4
 RETRY_REMEDIES = ("retry", "refresh", "go-elsewhere")
 # The long election timeout avoids most unplanned failovers on a busy machine.
 SETTINGS = {"raft_election_timeout_ms": "1000"}
+# For several Pyramids that no scenario kills. A restart takes twice this time.
+STEADY = {"raft_election_timeout_ms": "3000"}
 
 
 def error_of(documents: list[Any]) -> dict[str, str]:

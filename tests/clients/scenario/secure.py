@@ -105,7 +105,12 @@ class SecureCluster(Cluster):
         }
 
     def kcat(self, settings: dict[str, Any], *words: str, stdin: str = "") -> Finished:
-        command = ["kcat", *(f"-X{key}={value}" for key, value in settings.items()), *words]
+        command = [
+            "kcat",
+            f"-m{TIMEOUT_S}",
+            *(f"-X{key}={value}" for key, value in settings.items()),
+            *words,
+        ]
         return subprocess.run(
             command, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_S
         )

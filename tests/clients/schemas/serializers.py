@@ -19,7 +19,7 @@ from confluent_kafka.schema_registry.protobuf import (
 )
 from confluent_kafka.serialization import MessageField, SerializationContext
 from scenario.checks import TIMEOUT_S, equal, eventually
-from scenario.cluster import Cluster
+from scenario.cluster import STEADY, Cluster
 from scenario.javascript import copy_script
 from scenario.site import Site
 
@@ -77,7 +77,7 @@ def javascript(folder: Path, task: dict[str, object], **variables: str) -> Any:
 
 
 def all_formats_reach_sql(site: Site) -> None:
-    cluster = Cluster(site, 3).start()
+    cluster = Cluster(site, 3, **STEADY).start()
     formats = Formats(site.folder, {"url": url(cluster)})
     in_header = {"schema.id.serializer": header_schema_id_serializer}
     for log in SCHEMAS:

@@ -128,9 +128,8 @@ def all_clients_log_in(site: Site) -> None:
         ("nobody", "SCRAM-SHA-512"),
         ("shop", "PLAIN"),
     ]:
-        refused = cluster.kcat(
-            cluster.kafka_settings(user, mechanism, "wrong password"), "-L", "-m2"
-        )
+        wrong = cluster.kafka_settings(user, mechanism, "wrong password")
+        refused = cluster.kcat(wrong, "-P", "-t", "shop-kcat-PLAIN", stdin="refused")
         assert refused.returncode and "the user or the password is wrong" in refused.stderr, refused
     cluster.add_user("operator", "--operation all --cluster")
     manage_with_confluent(cluster)

@@ -24,7 +24,7 @@ def real_clients_use_each_method(site: Site) -> None:
     cluster.start()
     cluster.run("log", "create", "orders")
     cluster.run("log", "create", "bench")
-    cluster.run("bench", "produce", f"--bootstrap={cluster.bootstrap()}", "--seconds=1")
+    cluster.run("bench", "produce", f"--bootstrap={cluster.bootstrap()}", "--total-bytes=1000000")
     cluster.add_user("shop")
     for user in ("shop", "meter", "oidc:robot"):
         cluster.run("grant", user, "--consume", "--log=orders")
@@ -48,7 +48,7 @@ def real_clients_use_each_method(site: Site) -> None:
             "oauth_cb": lambda _: (bearer, time.time() + 600),
         }
         producer = confluent_kafka.Producer({**common, **oauth})
-        producer.poll(0.1)
+        producer.poll(0)
         equal(list(producer.list_topics(timeout=TIMEOUT_S).topics), ["orders"])
     check_link_refuses(cluster, meter)
 

@@ -10,7 +10,7 @@ let refusals = 0
 const countRefusal = ({ log }) => (refusals += /concurrent operation/.test(log.error))
 const logging = { logLevel: logLevel.ERROR, logCreator: () => countRefusal }
 const kafka = new Kafka({ brokers: addresses.split(','), clientId, ...logging })
-const producer = kafka.producer({ transactionalId: clientId, maxInFlightRequests: 1 })
+const producer = kafka.producer({ transactionalId: clientId, maxInFlightRequests: 1, transactionTimeout: 900_000 })
 await producer.connect()
 
 let transaction

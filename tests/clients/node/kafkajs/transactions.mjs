@@ -15,6 +15,7 @@ class Reader {
   async start() {
     const { consumer, topic } = this
     consumer.on(consumer.events.CRASH, ({ payload }) => topic.news.fail(payload.error))
+    consumer.on(consumer.events.FETCH, () => topic.countFetch())
     await consumer.connect()
     await consumer.subscribe({ topics: [topic.name], fromBeginning: true })
     await consumer.run({

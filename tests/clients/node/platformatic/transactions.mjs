@@ -18,6 +18,7 @@ class Reader {
     const { consumer, topic } = this
     const stream = await consumer.consume({ topics: [topic.name], mode: 'earliest' })
     stream.on('error', error => topic.news.fail(error))
+    stream.on('fetch', () => topic.countFetch())
     stream.on('data', message => topic.add(message))
   }
 

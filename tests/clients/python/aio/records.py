@@ -94,7 +94,11 @@ class Client:
     async def _look(self, asked):
         self.consumer.assign([asked])
         self.consumer.seek(asked, 0)
-        return list(await self.consumer.getmany(asked, timeout_ms=1000))
+        reads = []
+        # The answer to a fetch has the high watermark.
+        while self.consumer.highwater(asked) is None:
+            reads += await self.consumer.getmany(asked, timeout_ms=100)
+        return reads
 
     def offset_at(self, topic, partition, timestamp_ms):
         asked = TopicPartition(topic, partition)

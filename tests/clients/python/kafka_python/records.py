@@ -77,7 +77,11 @@ class Client:
         asked = TopicPartition(topic, 0)
         self.consumer.assign([asked])
         self.consumer.seek_to_beginning(asked)
-        return list(self.consumer.poll(1000))
+        reads = []
+        # The answer to a fetch has the high watermark.
+        while self.consumer.highwater(asked) is None:
+            reads += self.consumer.poll(100)
+        return reads
 
     def offset_at(self, topic, partition, timestamp_ms):
         asked = TopicPartition(topic, partition)

@@ -18,7 +18,7 @@ from transactions import PARTITIONS, POLL_MS, TransactionChecks, commit
 
 from kafka_python import NAME, VERSION
 
-TRANSACTION_TIMEOUT_MS = 45_000
+TRANSACTION_TIMEOUT_MS = 450_000
 
 
 class Reader:

@@ -91,11 +91,8 @@ def archived_object(site: Site) -> None:
         place = {"Bucket": BUCKET, "Key": name}
         store.client.copy_object(**place, CopySource=place, StorageClass="GLACIER")
     cluster.restart()
-    eventually(
-        lambda: error_of(cluster.try_request("GET", f"{log.path}/records?from=0&limit=1")),
-        lambda error: "archive class" in error["message"],
-        "the cause",
-    )
+    error = error_of(cluster.try_request("GET", f"{log.path}/records?from=0&limit=1"))
+    assert "archive class" in error.get("message", ""), error
 
 
 def check_tiering_is_refused(cluster: Cluster, code: str, cause: str) -> KnownLog:
