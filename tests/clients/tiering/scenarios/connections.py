@@ -3,6 +3,7 @@
 import shutil
 import ssl
 
+from scenario.checks import eventually
 from scenario.cluster import Cluster
 from scenario.ports import HOST
 from scenario.site import Site
@@ -24,6 +25,7 @@ def private_authority(site: Site) -> None:
     cluster = Cluster(site, 1, store, tier_endpoint=endpoint, tier_ca_file=trusted).start()
     cluster.wait_for_error("tier-unavailable", "tier_ca_file")
     shutil.copy(right, trusted)
+    eventually(cluster.backup_errors, lambda errors: not errors, "the use of the new file")
     check_recovery(cold_log(cluster))
 
 
