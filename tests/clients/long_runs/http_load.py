@@ -2,24 +2,23 @@
 
 import json
 import random
-import re
 from collections import Counter
 from contextlib import closing
 from functools import reduce
-from http.client import HTTPException, HTTPSConnection
+from http.client import HTTPSConnection
 from operator import or_
 from typing import Any
 
 import psycopg
 from scenario.checks import TIMEOUT_S, equal, eventually, note
-from scenario.cluster import RETRY_REMEDIES, error_of
+from scenario.cluster import error_of
 from scenario.secure import PASSWORD, SecureCluster, basic
 
 from .kafka_load import PRICES, Writer, value
 from .shop import ACCOUNTS, USER
 
-# Retention has overtaken a query, or a failover has interrupted the call of a durable actor.
-TRANSIENT = re.compile("deleted while the query read them|failed: :(elsewhere|timeout|unavailable)")
+# The run has no fault. It expects only that retention overtakes a query, which it then repeats.
+OVERTAKEN = "deleted while the query"
 
 
 class WebClient:
@@ -30,24 +29,19 @@ class WebClient:
         self.renew_token()
 
     def request(self, login: str, path: str, body: str | None = None, key: str = "") -> Any:
-        """Repeats a request while its error asks for that. Returns the fields of all lines."""
+        """Returns the fields of all lines."""
         headers = {"Authorization": login, **({"Idempotency-Key": key} if key else {})}
 
         def attempt() -> list[Any]:
             host = random.choice(self.cluster.running()).host
             with closing(HTTPSConnection(host, 8080, timeout=TIMEOUT_S, context=self.tls)) as one:
-                try:
-                    one.request("GET" if body is None else "POST", path, body, headers)
-                    return [json.loads(line) for line in one.getresponse().read().splitlines()]
-                except (OSError, HTTPException) as cause:
-                    return [{"error": {"code": type(cause).__name__, "remedy": "retry"}}]
+                one.request("GET" if body is None else "POST", path, body, headers)
+                return [json.loads(line) for line in one.getresponse().read().splitlines()]
 
         def is_final(documents: list[Any]) -> bool:
             if error := error_of(documents):
                 note(f"{path}: {error}")
-                assert error["remedy"] in RETRY_REMEDIES or TRANSIENT.search(error["message"]), (
-                    error
-                )
+                assert OVERTAKEN in error["message"], error
                 self.repeated[error["code"]] += 1
             return not error
 
@@ -88,6 +82,7 @@ class WebClient:
                 return self.count_aborted()
             except psycopg.errors.SerializationFailure as error:
                 note(f"PostgreSQL: {error}")
+                assert OVERTAKEN in str(error), error
                 self.repeated[str(error.sqlstate)] += 1
                 return None
 
