@@ -7,6 +7,8 @@ mod identities;
 mod certificates;
 mod clients;
 mod cookies;
+mod copies;
+mod defaults;
 mod management;
 mod monitor;
 mod no_rights;

@@ -264,6 +264,11 @@ fn stored_users_rules_and_quotas_of_format_9_are_read() {
         assert_eq!(get("/v1/logs/other", RIGHT).status, 403);
         let quotas = get("/v1/quotas", RIGHT).json().unwrap();
         assert_eq!(quotas["quotas"][0]["consumer_byte_rate"], 5_000_000);
+        assert_eq!(http::get(node.plan.http(), "/v1/logs/other").unwrap().status, 401);
+
+        let plan = node.plan.clone().argument("--insecure");
+        node.stop().unwrap();
+        let node = plan.start().unwrap();
         let denials = "SELECT outcome FROM __audit WHERE resource = 'log other'";
         ProgramClient(node.plan.http()).wait_for_rows(denials, &json!([["denied"]]));
     });

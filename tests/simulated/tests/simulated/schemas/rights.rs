@@ -1,6 +1,6 @@
 //! The registry of a secure node.
 
-use super::registry::{Registry, schema, versions};
+use super::registry::{Registry, SCHEMAS_LOG, framed, schema, versions};
 use pyralog_simulated::*;
 use serde_json::{Value, json};
 
@@ -54,5 +54,55 @@ fn a_grant_for_a_log_is_enough() {
         assert_eq!(get(&writer, "/subjects").ok(), json!(["avro-key", "avro-value"]));
         let query = "SELECT count(*) FROM __audit WHERE principal = 'User:writer' AND operation = 'register'";
         eventually("the audit log", || admin.sql(query), |rows| *rows == ["2"]);
+    });
+}
+
+#[test]
+fn only_its_exact_name_allows_the_log_of_the_registry() {
+    simulate(|| {
+        let admin = Cluster::plan().secure().start();
+        admin.register("salaries-value", "secret");
+        let intern = admin.add_user("intern", "--consume --log *");
+        let consume = ["consume", SCHEMAS_LOG, "--until-end"];
+        assert!(intern.refused(&consume).contains("forbidden"));
+        admin.grant("intern", "--consume --log _schemas");
+        assert!(intern.run(&consume).contains("secret"));
+    });
+}
+
+#[test]
+fn a_value_is_decoded_only_with_a_schema_that_its_reader_may_read() {
+    simulate(|| {
+        let plan = Cluster::plan().secure().pyramids(2).set("query_distribution_records", 1);
+        let admin = plan.set("cores", 2).start();
+        let log = admin.log("own").create_with(&[], json!({ "replication_factor": 1 }));
+        let [secret, own] = [("salaries-value", "secret"), ("own-value", "mine")]
+            .map(|(subject, field)| admin.register(subject, field));
+        let intern = admin.add_user("intern", "--produce --consume --log own");
+        // The other node sends a task to the leader.
+        let asked = admin.pyramids().into_iter().find(|node| *node != log.leader()).unwrap();
+        let ask = |query: &str| {
+            let response = intern.request_at(&asked, "POST", "/v1/sql", json!({ "query": query }));
+            let code = response.error_code().map(str::to_owned);
+            code.unwrap_or_else(|| response.all()[1]["rows"].to_string())
+        };
+        let of_log = "SELECT max(json_object_keys(_value)[1]) FROM own";
+        intern.produce("own", [framed(own, 1), framed(own, 2)]);
+        assert_eq!(ask(of_log), r#"[["mine"]]"#);
+        assert!(admin.metric_at(&asked, "pyralog_query_tasks_remote_total") > 0.0);
+
+        intern.produce("own", [framed(secret, 1)]);
+        let constant = format!("X'00{secret:08x}02'");
+        let of_constant = format!("SELECT json_object_keys({constant})[1]");
+        for query in [of_log, &of_constant, &format!("SELECT json_text({constant}, 'secret')")] {
+            assert_eq!(ask(query), "forbidden", "{query}");
+        }
+        for path in ["records?decode=true&until_end=true", "page?decode=true"] {
+            let records = intern.request("GET", &format!("/v1/logs/own/{path}"), Value::Null).all();
+            let text = json!(records).to_string();
+            assert!(text.contains("mine") && !text.contains("secret"), "{text}");
+        }
+        admin.grant("intern", "--consume --subject salaries-value");
+        assert_eq!([ask(of_log), ask(&of_constant)], [r#"[["secret"]]"#; 2]);
     });
 }

@@ -115,6 +115,32 @@ fn a_rule_names_the_whole_subject_of_a_certificate() {
 }
 
 #[test]
+fn a_denial_holds_for_a_subject_as_other_tools_print_it() {
+    simulate(|| {
+        let authority = TestCertificate::authority("clients");
+        let cluster = authority.trust_in(Cluster::plan().secure()).start();
+        cluster.log("salaries").create(&[]);
+        cluster.shell("grant * --consume --log=*");
+        let parts: SubjectParts<'_> = &[&[(COMMON_NAME, "intern")], &[(ORGANISATION, "Acme")]];
+        let issued = TestCertificate::new(parts, CertificateKind::Leaf, 30, Some(&authority));
+        let intern = cluster.as_certificate(&issued.client());
+        let denial = |verb, who| [verb, who, "--deny", "--operation=all", "--log=salaries"];
+        for subject in ["CN = intern, O = Acme", "/CN=intern/O=Acme", "O=Acme, CN=intern"] {
+            for (verb, status) in [("grant", 403), ("revoke", 200)] {
+                cluster.run(&denial(verb, subject));
+                assert_eq!(intern.status_of("/v1/logs/salaries"), status, "{verb} {subject}");
+            }
+        }
+        assert_contains(
+            cluster.refused(&denial("grant", "CN=intern,O=Acme, Inc.")),
+            "no certificate",
+        );
+        let from = [&denial("grant", "Program:shop")[..], &["--from=10.0.0.7"]].concat();
+        assert_contains(cluster.refused(&from), "a program has no address");
+    });
+}
+
+#[test]
 fn a_chain_logs_in_and_ends_with_its_earliest_certificate() {
     simulate(|| {
         let company = TestCertificate::authority("company");

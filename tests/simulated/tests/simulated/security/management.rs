@@ -83,7 +83,7 @@ fn users_rules_and_revocations_return_from_the_bucket() {
         cluster.run_with(&["revocation", "add", "--token-file=-"], &lost);
         cluster.shell("backup now");
         let copied = cluster.try_shell("log restore wages --as=copy");
-        assert_contains(copied.stderr, "the denials of 'wages' do not cover 'copy'");
+        assert_contains(copied.stderr, "readers of 'copy' also need the right to read 'wages'");
         cluster.destroy();
 
         cluster.start_all();

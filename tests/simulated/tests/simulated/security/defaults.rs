@@ -1,0 +1,103 @@
+//! What a node shows and allows with its default settings.
+
+use super::{NODE, ShortRequests, assert_contains, shell_with_profiles};
+use pyralog_simulated::*;
+use pyralog_tests::http;
+use pyralog_tests::node::{NodePlan, Role};
+use serde_json::json;
+use std::io::Write;
+
+const DOCKERFILE: &str = include_str!("../../../../../Dockerfile");
+const DENIAL: [&str; 5] = ["grant", "*", "--deny", "--operation=all", "--log=salaries"];
+
+#[test]
+fn the_image_demands_a_login_and_prints_its_command() {
+    simulate(|| {
+        let folder = new_folder("volume");
+        let command = DOCKERFILE.rsplit_once("\nCMD ").unwrap().1.replace("\\\n", "");
+        let command = command.replace("/var/lib/pyralog", folder.to_str().unwrap());
+        let arguments: Vec<&str> = serde_json::from_str(&command).unwrap();
+        let plan = NodePlan { role: Role::Both, ..NodePlan::bare(&folder, &arguments) };
+        let node = plan.start().unwrap();
+        assert_eq!(http::get(([127, 0, 0, 1], 8080).into(), "/v1/logs").unwrap().status, 401);
+
+        let greeting = node.stdout();
+        let login =
+            greeting.lines().find_map(|line| line.strip_prefix("  pyralog ")).expect(&greeting);
+        assert_contains(DOCKERFILE, &format!("pyralog {login}\n"));
+        for line in [login, "user create shop"] {
+            let ended = shell_with_profiles(line, "");
+            assert_eq!(ended.code, 0, "{ended:?}");
+        }
+    });
+}
+
+#[test]
+fn a_node_on_loopback_never_has_a_rule_that_stops_nobody() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(1).start();
+        let admin = cluster.as_admin();
+        cluster.log("salaries").create(&[]);
+        assert_contains(admin.refused(&DENIAL), "--secure");
+        assert_eq!(cluster.status_of("/v1/logs/salaries"), 200);
+
+        cluster.stop(NODE);
+        cluster.start_with(&[NODE], &["--insecure"]);
+        admin.run(&DENIAL);
+        cluster.wait_for_rules();
+        cluster.stop(NODE);
+        cluster.spawn(NODE, &[]);
+        wait_until("the start", || admin.status_of("/v1/logs/salaries") == 200);
+        for node in [NODE, OBELISK] {
+            let refusal = cluster.request_at(node, "GET", "/v1/status", json!(null));
+            assert_eq!(refusal.error_code(), Some("unauthenticated"), "{node}");
+        }
+    });
+}
+
+#[test]
+fn dev_stays_open_with_rules() {
+    simulate(|| {
+        let folder = new_folder("dev");
+        let node = NodePlan::new(&folder.join("data"), &folder).start().unwrap();
+        let login = format!("login https://{}", node.plan.http());
+        for line in [login, DENIAL.join(" ")] {
+            let ended = shell_with_profiles(&line, "");
+            assert_eq!(ended.code, 0, "{ended:?}");
+        }
+        assert_eq!(http::get(node.plan.http(), "/v1/logs").unwrap().status, 200);
+    });
+}
+
+#[test]
+fn metrics_under_a_foreign_host_name_need_a_login() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        let status = |headers: &str| {
+            let mut stream = cluster.connect(cluster.node(NODE).http(), 10 * SECOND).unwrap();
+            write!(stream, "GET /metrics HTTP/1.1\r\nconnection: close\r\n{headers}\r\n\r\n")
+                .unwrap();
+            http::receive(&mut stream).unwrap().status
+        };
+        let login = cluster.as_admin().authorization().unwrap();
+        assert_eq!(status("host: rebound.example.net"), 403);
+        assert_eq!(status("host: rebound.example.net\r\nauthorization: Basic YTpi"), 403);
+        assert_eq!(status("host: localhost\r\norigin: https://example.net"), 403);
+        assert_eq!(status("host: localhost"), 200);
+        assert_eq!(status(&format!("host: node.example.net\r\nauthorization: {login}")), 200);
+    });
+}
+
+#[test]
+fn no_result_is_a_formula_in_a_spreadsheet_or_reverses_a_table() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        assert_contains(cluster.run(&["sql", "SELECT 'a' || chr(8238) AS a"]), r"a\u{202e}");
+        let query = r#"SELECT '=1+1' AS "@a", -1.5 AS b, NULL AS c"#;
+        assert_eq!(cluster.sql(query), ["=1+1,-1.5,"]);
+        let expected = "\u{feff}\"'@a\",\"b\",\"c\"\r\n\"'=1+1\",-1.5,\r\n";
+        assert_eq!(cluster.run(&["sql", "-o", "spreadsheet", query]), expected);
+        let request = json!({ "query": query, "format": "spreadsheet" });
+        assert_eq!(cluster.text_at(NODE, "POST", "/v1/sql", request), (200, expected.to_owned()));
+    });
+}
