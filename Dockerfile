@@ -1,17 +1,18 @@
 # One node with both roles:
 #
 #   docker build --tag pyralog --build-arg PYRALOG_COMMIT="$(git rev-parse --short=8 HEAD)" .
-#   docker run --volume pyralog:/var/lib/pyralog \
+#   docker run --name pyralog --volume pyralog:/var/lib/pyralog \
 #       --publish 127.0.0.1:9092:9092 --publish 127.0.0.1:8080:8080 --publish 127.0.0.1:5433:5433 \
 #       --env PYRALOG_PYRAMID_ADVERTISED_ADDR=127.0.0.1:9092 pyralog
 #
 # The advertised address is the address at which Kafka clients reach the published port.
-# CMD has --insecure: anybody who reaches a port can read and change all data. See docs/security.md.
-# Arguments after the name of the image replace CMD. With these, clients need TLS and a login:
+# Clients need TLS and a login. The node prints the command for the first one, which runs in the container:
 #
-#   --data-dir /var/lib/pyralog/node --listen-addr 0.0.0.0:9092 --http-addr 0.0.0.0:8080 --sql-addr 0.0.0.0:5433
+#   docker exec pyralog pyralog login https://localhost:8080
+#   docker exec pyralog pyralog user create shop
 #
-# Then run `pyralog login https://localhost:8080` in the container. See docs/operations.md for clusters.
+# With --env PYRALOG_PYRAMID_INSECURE=true, anybody who reaches a port can read and change all data.
+# Arguments after the name of the image replace CMD. See docs/security.md, and docs/operations.md for clusters.
 
 # Keep this version equal to the one in rust-toolchain.toml.
 FROM rust:1.100.1-bookworm AS build
@@ -43,6 +44,6 @@ VOLUME /var/lib/pyralog
 EXPOSE 9092 8080 5433
 
 ENTRYPOINT ["pyralog"]
-# A published port cannot reach the container's loopback address. Without --insecure, clients need TLS and a login.
+# A published port cannot reach the container's loopback address.
 CMD ["--data-dir", "/var/lib/pyralog/node", \
-     "--listen-addr", "0.0.0.0:9092", "--http-addr", "0.0.0.0:8080", "--sql-addr", "0.0.0.0:5433", "--insecure"]
+     "--listen-addr", "0.0.0.0:9092", "--http-addr", "0.0.0.0:8080", "--sql-addr", "0.0.0.0:5433"]
