@@ -118,9 +118,10 @@ impl ClusterFolder {
     }
 
     /// Checks that the store refuses to create an object twice. `id` is the id that the folder has.
+    /// A local folder is then closed to other users.
     pub async fn probe(&self, id: BucketId) -> Result<(), ApiError> {
         if !self.write_id(id).await? {
-            return Ok(());
+            return self.bucket.make_private(&self.cluster.to_string()).await;
         }
         let message = format!(
             "the store of {} ignores \"create if absent\", so two leaders could overwrite each other's \

@@ -1,5 +1,8 @@
 //! What only a bucket in a local folder needs. Its file system can be unmounted. And a write goes to `NAME#1` first,
 //! which a kill can leave and no listing shows. Other stores have neither such files nor empty directories.
+//! `modes` keeps the other users of the machine out.
+
+mod modes;
 
 use crate::bucket::Bucket;
 use crate::cluster_folder::ID_NAME;
@@ -40,6 +43,10 @@ impl Bucket {
         if !self.has_local_file(&id).await? {
             return Err(self.not_of_cluster(&id, "is missing or damaged"));
         }
+        let (root, object) = (self.local_path("").unwrap_or_default(), name.to_owned());
+        let created = blocking(move || modes::create_private_folder(&root, &object));
+        let created = self.within_deadline("write", name, 0, created).await?;
+        created.map_err(|error| self.failed("write", name, error))?;
         let written = write.await?;
         match self.has_local_file(&id).await? && self.has_local_file(name).await? {
             true => Ok(written),
@@ -47,6 +54,13 @@ impl Bucket {
                 Err(self.failed("write", name, "it is gone; is its file system still mounted?"))
             }
         }
+    }
+
+    /// Closes the folders of a cluster that were created with the default modes.
+    pub(crate) async fn make_private(&self, cluster: &str) -> Result<(), ApiError> {
+        let Some(path) = self.local_path(cluster) else { return Ok(()) };
+        let closed = blocking(move || modes::close_cluster(&path)).await;
+        closed.map_err(|error| self.failed("set the modes of", cluster, error))
     }
 
     /// Removes the incomplete files whose names begin with a number up to `number_max`.
