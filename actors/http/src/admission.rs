@@ -25,25 +25,27 @@ pub async fn admit(
     next: Next,
 ) -> Result<Response, HttpError> {
     context.requests.fetch_add(1, Ordering::Relaxed);
-    // Probes and scrapers use any host name and change nothing, and must always be answered.
+    // Probes use any host name and change nothing, and must always be answered.
     if matches!(request.uri().path(), "/livez" | "/readyz" | "/startupz") {
         request.extensions_mut().insert(Caller::default());
         return Ok(next.run(request).await);
     }
     let is_scraper = request.uri().path() == "/metrics";
-    if !is_scraper {
-        web_origin::check(
-            request.method(),
-            request.uri(),
-            request.headers(),
-            &context.node_info.http_hosts,
-        )?;
-    }
+    let names = &context.node_info.http_hosts;
+    let origin = web_origin::check(request.method(), request.uri(), request.headers(), names);
+    // A scraper with a login may use any host name, because a web page of another site has no login.
+    let refusal_without_login = match origin {
+        Err(refusal) if !is_scraper => return Err(refusal),
+        origin => origin.err(),
+    };
     if console::has_path(request.uri().path()) {
         request.extensions_mut().insert(Caller::default());
         return Ok(next.run(request).await);
     }
     let caller = login(&context.access, &client.info, request.headers()).await?;
+    if let Some(refusal) = refusal_without_login.filter(|_| caller.is_anonymous()) {
+        return Err(refusal);
+    }
     client.login.set_done();
     request.extensions_mut().insert(caller);
     if is_scraper {

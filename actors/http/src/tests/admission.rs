@@ -59,7 +59,7 @@ async fn page_of_another_site_cannot_change_anything() {
 #[pyralog_scheduler::test]
 async fn probes_can_use_any_host_name() {
     let server = TestServer::new();
-    for path in ["/livez", "/readyz", "/startupz", "/metrics"] {
+    for path in ["/livez", "/readyz", "/startupz"] {
         let probe = Request::get(path).header("host", "pyralog.example.com");
         let response = send(&server, probe.body(Body::empty()).unwrap()).await;
         assert_eq!(response.status(), 200, "{path}");
