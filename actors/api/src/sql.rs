@@ -29,6 +29,8 @@ pub enum SqlFormat {
     Json,
     /// RFC 4180, with a header line.
     Csv,
+    /// CSV in which no text is a formula.
+    Spreadsheet,
 }
 
 /// A line of a response in JSON. The columns come first, then the rows, then `Done` or `Error`. The

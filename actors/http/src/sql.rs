@@ -37,7 +37,7 @@ pub async fn run(
     let first = query.start(&request).await?;
     let media_type = match format {
         ResultFormat::Ndjson => NDJSON,
-        ResultFormat::Csv => CSV,
+        ResultFormat::Csv | ResultFormat::Spreadsheet => CSV,
     };
     let warnings = query.result.iter().flat_map(ResultEncoder::warnings).count();
     let warnings = (warnings > 0).then(|| [(WARNINGS, warnings.to_string())]);
@@ -129,7 +129,7 @@ impl RunningQuery {
             tracing::debug!(%error, "a query failed after its first rows");
             match self.format {
                 ResultFormat::Ndjson => Ok(Some(json_line(&HttpError::from(error).body()))),
-                ResultFormat::Csv => Err(error),
+                ResultFormat::Csv | ResultFormat::Spreadsheet => Err(error),
             }
         })
     }
@@ -147,9 +147,12 @@ fn run_options(request: &SqlRequest, caller: Caller) -> Result<RunOptions, HttpE
 fn result_format(request: &SqlRequest, headers: &HeaderMap) -> ResultFormat {
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let media_types = accepted.split(',').filter_map(|range| range.split(';').next());
-    let is_csv = match request.format {
-        Some(format) => format == SqlFormat::Csv,
-        None => media_types.map(str::trim).any(|range| range.eq_ignore_ascii_case("text/csv")),
-    };
-    if is_csv { ResultFormat::Csv } else { ResultFormat::Ndjson }
+    let accepts_csv =
+        media_types.map(str::trim).any(|range| range.eq_ignore_ascii_case("text/csv"));
+    match request.format {
+        Some(SqlFormat::Spreadsheet) => ResultFormat::Spreadsheet,
+        Some(SqlFormat::Csv) => ResultFormat::Csv,
+        None if accepts_csv => ResultFormat::Csv,
+        Some(SqlFormat::Json) | None => ResultFormat::Ndjson,
+    }
 }

@@ -16,7 +16,7 @@
 //! result without the `done` line is incomplete. That line has `warnings` if there are any.
 //!
 //! **CSV** follows RFC 4180. It has a header, and lines end with a newline. NULL is an empty
-//! field; the empty text is `""`.
+//! field; the empty text is `""`. For spreadsheets, [`spreadsheet`] writes the fields.
 
 mod cells;
 
@@ -33,6 +33,7 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use pyralog_env::{Clock, MonotonicTime};
 use pyralog_model::{ApiError, ErrorCode};
+use pyralog_text::spreadsheet;
 use serde_json::json;
 use std::sync::Arc;
 
@@ -49,6 +50,8 @@ pub enum ResultFormat {
     Ndjson,
     /// A header, then one line per row.
     Csv,
+    /// CSV in which no text is a formula.
+    Spreadsheet,
 }
 
 /// Encodes the result of one query. Dropping it cancels the query.
@@ -188,6 +191,12 @@ impl ResultEncoder {
                 }
                 out.push(b'\n');
             }
+            ResultFormat::Spreadsheet => {
+                let names =
+                    Vec::from_iter(fields.iter().map(|field| spreadsheet::field(field.name())));
+                let line = [spreadsheet::BYTE_ORDER_MARK, &names.join(","), spreadsheet::LINE_END];
+                out.extend_from_slice(line.concat().as_bytes());
+            }
         }
     }
 
@@ -209,6 +218,10 @@ impl ResultEncoder {
                 ResultFormat::Csv => {
                     write_cells(&columns, out, |cells, out| cells.write_csv(out, row))?;
                     out.push(b'\n');
+                }
+                ResultFormat::Spreadsheet => {
+                    write_cells(&columns, out, |cells, out| cells.write_for_spreadsheet(out, row))?;
+                    out.extend_from_slice(spreadsheet::LINE_END.as_bytes());
                 }
             }
             row += 1;

@@ -2,6 +2,7 @@
 
 pub mod failure;
 pub mod size;
+pub mod spreadsheet;
 pub mod suggest;
 pub mod text_file;
 

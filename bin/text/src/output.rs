@@ -9,9 +9,12 @@ use std::borrow::Cow;
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal, Write};
 
-/// Escapes control characters except newlines and tabs.
+/// Escapes control characters except newlines and tabs, and the characters that change the direction of text.
 pub fn escape_control(text: &str) -> Cow<'_, str> {
-    let is_escaped = |c: char| c.is_control() && !matches!(c, '\n' | '\t');
+    let is_escaped = |c: char| {
+        (c.is_control() && !matches!(c, '\n' | '\t'))
+            || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
     if !text.contains(is_escaped) {
         return Cow::Borrowed(text);
     }
@@ -150,6 +153,12 @@ mod tests {
         assert_eq!(escape_control("g\u{1b}[31mred\u{9b}\r"), "g\\u{1b}[31mred\\u{9b}\\r");
         let rows = [vec!["g\u{1b}[31mred".to_owned()]];
         assert!(table(&["name"], &[], rows).contains("g\\u{1b}[31mred"));
+    }
+
+    #[test]
+    fn characters_that_reverse_text_are_escaped() {
+        assert_eq!(escape_control("a\u{202e}txt.exe\u{2067}"), r"a\u{202e}txt.exe\u{2067}");
+        assert_eq!(escape_control("שלום"), "שלום");
     }
 
     #[test]

@@ -113,6 +113,23 @@ impl<'a> Cells<'a> {
         Ok(())
     }
 
+    /// Writes the cell of a row as a CSV field that is no formula.
+    pub fn write_for_spreadsheet(&self, out: &mut Vec<u8>, row: usize) -> Result<(), ApiError> {
+        let text = match &self.kind {
+            _ if self.array.is_null(row) => return Ok(()),
+            CellKind::Null => return Ok(()),
+            CellKind::Dictionary(keys, values) => {
+                return values.write_for_spreadsheet(out, keys[row]);
+            }
+            CellKind::Bare(display) | CellKind::Float(display, _) => {
+                display.value(row).try_to_string().map_err(display_error)?
+            }
+            _ => self.unquoted(row)?,
+        };
+        out.extend_from_slice(pyralog_text::spreadsheet::field(&text).as_bytes());
+        Ok(())
+    }
+
     /// The text of a cell without quotes, for a CSV field or the key of a map.
     fn unquoted(&self, row: usize) -> Result<String, ApiError> {
         if let CellKind::Bytes(bytes) = &self.kind

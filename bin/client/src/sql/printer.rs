@@ -21,6 +21,8 @@ pub enum SqlOutputFormat {
     Ndjson,
     /// CSV with a header.
     Csv,
+    /// CSV for spreadsheets: an apostrophe precedes each text that would be a formula.
+    Spreadsheet,
 }
 
 /// A value as JSON, as the server sent it.
@@ -38,7 +40,8 @@ pub fn new_printer(format: SqlOutputFormat, columns: Vec<SqlColumn>) -> Box<dyn 
         SqlOutputFormat::Table => Box::new(table::TablePrinter::new(columns)),
         SqlOutputFormat::Json => Box::new(json::JsonPrinter::document(&columns)),
         SqlOutputFormat::Ndjson => Box::new(json::JsonPrinter::lines(&columns)),
-        SqlOutputFormat::Csv => Box::new(csv::CsvPrinter::new(columns)),
+        SqlOutputFormat::Csv => Box::new(csv::CsvPrinter::exact(columns)),
+        SqlOutputFormat::Spreadsheet => Box::new(csv::CsvPrinter::for_spreadsheets(columns)),
     }
 }
 

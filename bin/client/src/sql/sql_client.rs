@@ -38,9 +38,10 @@ impl SqlClient {
             // The table printer escapes control characters in cells, but uses terminal styles
             // itself.
             SqlOutputFormat::Table => Box::new(std::io::stdout()),
-            SqlOutputFormat::Json | SqlOutputFormat::Ndjson | SqlOutputFormat::Csv => {
-                output::data_writer()
-            }
+            SqlOutputFormat::Json
+            | SqlOutputFormat::Ndjson
+            | SqlOutputFormat::Csv
+            | SqlOutputFormat::Spreadsheet => output::data_writer(),
         };
         let mut out = BufWriter::with_capacity(64 * 1024, out);
         let printed = print(lines, format, &mut out).await;

@@ -3,22 +3,49 @@
 use super::{JsonCell, ResultPrinter, cell_text, is_null};
 use pyralog_api::{SqlColumn, SqlSummary};
 use pyralog_text::failure::Failure;
+use pyralog_text::spreadsheet;
 use std::borrow::Cow;
 use std::io::Write;
 
 pub struct CsvPrinter {
     /// Columns, until the header is printed.
     columns: Option<Vec<SqlColumn>>,
+    file_start: &'static str,
+    line_end: &'static str,
+    field: fn(&str) -> String,
 }
 
 impl CsvPrinter {
-    pub fn new(columns: Vec<SqlColumn>) -> CsvPrinter {
-        CsvPrinter { columns: Some(columns) }
+    pub fn exact(columns: Vec<SqlColumn>) -> CsvPrinter {
+        let field = |text: &str| field(text).into_owned();
+        CsvPrinter { columns: Some(columns), file_start: "", line_end: "\n", field }
+    }
+
+    pub fn for_spreadsheets(columns: Vec<SqlColumn>) -> CsvPrinter {
+        CsvPrinter {
+            columns: Some(columns),
+            file_start: spreadsheet::BYTE_ORDER_MARK,
+            line_end: spreadsheet::LINE_END,
+            field: spreadsheet::field,
+        }
     }
 
     fn head(&mut self, out: &mut dyn Write) -> Result<(), Failure> {
         let Some(columns) = self.columns.take() else { return Ok(()) };
-        line(columns.iter().map(|column| field(&column.name)), out)
+        write!(out, "{}", self.file_start)?;
+        self.line(columns.iter().map(|column| (self.field)(&column.name)), out)
+    }
+
+    fn line(
+        &self,
+        fields: impl Iterator<Item = String>,
+        out: &mut dyn Write,
+    ) -> Result<(), Failure> {
+        for (index, field) in fields.enumerate() {
+            let comma = if index == 0 { "" } else { "," };
+            write!(out, "{comma}{field}")?;
+        }
+        Ok(write!(out, "{}", self.line_end)?)
     }
 }
 
@@ -27,10 +54,10 @@ impl ResultPrinter for CsvPrinter {
         self.head(out)?;
         for row in rows {
             let cell = |cell: &JsonCell| match is_null(cell) {
-                true => Cow::Borrowed(""),
-                false => Cow::Owned(field(&cell_text(cell)).into_owned()),
+                true => String::new(),
+                false => (self.field)(&cell_text(cell)),
             };
-            line(row.iter().map(cell), out)?;
+            self.line(row.iter().map(cell), out)?;
         }
         Ok(())
     }
@@ -38,17 +65,6 @@ impl ResultPrinter for CsvPrinter {
     fn finish(&mut self, _: SqlSummary, out: &mut dyn Write) -> Result<(), Failure> {
         self.head(out)
     }
-}
-
-fn line<'a>(
-    fields: impl Iterator<Item = Cow<'a, str>>,
-    out: &mut dyn Write,
-) -> Result<(), Failure> {
-    for (index, field) in fields.enumerate() {
-        let comma = if index == 0 { "" } else { "," };
-        write!(out, "{comma}{field}")?;
-    }
-    Ok(writeln!(out)?)
 }
 
 /// Quotes a field if it is empty, contains a separator, quote or newline, or has surrounding

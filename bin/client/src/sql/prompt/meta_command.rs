@@ -9,7 +9,7 @@ pub const HELP: &str = "\
 \\d          list the logs, which are tables
 \\d TABLE    show the columns of a table
 \\ds         list the system tables
-\\o FORMAT   set the output format: table, json, ndjson or csv
+\\o FORMAT   set the output format: table, json, ndjson, csv or spreadsheet
 \\q          quit
 Ctrl-C      cancel the query, or discard the input
 Tab         complete a word";
@@ -59,7 +59,7 @@ impl FromStr for MetaCommand {
             ("\\ds", "") => Ok(MetaCommand::Run(SYSTEM.to_owned())),
             ("\\o", format) => SqlOutputFormat::from_str(format, true)
                 .map(MetaCommand::Format)
-                .map_err(|_| "\\o takes table, json, ndjson or csv".to_owned()),
+                .map_err(|_| "\\o takes table, json, ndjson, csv or spreadsheet".to_owned()),
             _ => Err(format!("unknown command {text}; \\? shows all commands")),
         }
     }
@@ -81,7 +81,7 @@ mod tests {
             ("\\d  \"Flights\";", Ok(MetaCommand::Run("DESCRIBE \"Flights\"".into()))),
             ("\\d", Ok(MetaCommand::Run(LOGS.into()))),
             ("\\o CSV", Ok(MetaCommand::Format(SqlOutputFormat::Csv))),
-            ("\\o", Err("\\o takes table, json, ndjson or csv".into())),
+            ("\\o", Err("\\o takes table, json, ndjson, csv or spreadsheet".into())),
             ("\\x 1", Err("unknown command \\x 1; \\? shows all commands".into())),
         ] {
             assert_eq!(text.parse(), expect, "{text}");
