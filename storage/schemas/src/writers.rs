@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 
 /// The most schemas that are tried on a value.
 const CANDIDATES_MAX: usize = 16;
-const LATER_VERSIONS_MAX: usize = 100;
+/// The most later versions, and the most earlier ones, that give names to the fields of a schema.
+const OTHER_VERSIONS_MAX: usize = 100;
 
 /// There are none for JSON Schema.
 #[derive(Debug, Default)]
@@ -35,13 +36,8 @@ pub(crate) struct LogColumns {
 }
 
 impl RegistryState {
-    /// For the columns of a log, its subject chooses among the schemas, and then the default context.
-    /// They also get the defaults and names of later versions.
-    pub(crate) fn writers(
-        &self,
-        id: i32,
-        log: Option<&LogColumns>,
-    ) -> Result<WriterSchemas, String> {
+    /// The Avro and Protobuf schemas with an id. For a log, its subject chooses among them, and then the default context.
+    pub(crate) fn candidates(&self, id: i32, log: Option<&LogColumns>) -> Vec<usize> {
         let mut candidates = self.by_id.get(&id).cloned().unwrap_or_default();
         if let Some(log) = log {
             let rank = |it: &usize| {
@@ -51,6 +47,16 @@ impl RegistryState {
             candidates.retain(|it| Some(rank(it)) == best);
         }
         candidates.retain(|it| self.schemas[*it].schema.format != SchemaFormat::Json);
+        candidates
+    }
+
+    /// For the columns of a log, the schemas get the defaults of later versions, and the names of all versions.
+    pub(crate) fn writers(
+        &self,
+        id: i32,
+        log: Option<&LogColumns>,
+    ) -> Result<WriterSchemas, String> {
+        let candidates = self.candidates(id, log);
         if candidates.len() > CANDIDATES_MAX {
             return Err(format!("it has more than {CANDIDATES_MAX} definitions"));
         }
@@ -59,9 +65,11 @@ impl RegistryState {
         for candidate in candidates {
             let source = self.source_of(&self.schemas[candidate])?;
             let mut schema = WriterSchema::parse(&source)?;
-            let added = log
-                .filter(|log| !log.columns.is_empty())
-                .map(|log| schema.resolve(self.later_versions(candidate, log), &log.columns));
+            let added = log.filter(|log| !log.columns.is_empty()).map(|log| {
+                let later = schema.resolve(self.later_versions(candidate, log), &log.columns)?;
+                let earlier = self.earlier_versions(candidate, log);
+                Ok::<_, String>(later + &schema.add_earlier_names(earlier, &log.columns))
+            });
             let added = added.transpose()?;
             for text in source.texts().into_iter().chain(added.as_deref()) {
                 digest.update(text.as_bytes());
@@ -91,11 +99,27 @@ impl RegistryState {
         let later = Vec::from_iter(
             later.skip(1).filter(|it| it.status <= VersionStatus::DeletedWithSubject),
         );
-        let omitted = later.len().saturating_sub(LATER_VERSIONS_MAX);
+        let omitted = later.len().saturating_sub(OTHER_VERSIONS_MAX);
         later
             .into_iter()
             .skip(omitted)
             .flat_map(|it| WriterSchema::parse(&self.source_of(&self.schemas[it.schema])?))
+    }
+
+    /// The versions before a schema, from the newest on. A column keeps its name also if that version is deleted.
+    fn earlier_versions(
+        &self,
+        schema: usize,
+        log: &LogColumns,
+    ) -> impl Iterator<Item = WriterSchema> + use<'_> {
+        let subject = self.subject_of(schema, log).unwrap_or(&self.schemas[schema].subject);
+        let versions = self.entries(subject, VersionStatus::Purged).rev();
+        versions
+            .map(|(_, entry)| entry.schema)
+            .skip_while(move |other| *other != schema)
+            .skip(1)
+            .take(OTHER_VERSIONS_MAX)
+            .flat_map(|other| WriterSchema::parse(&self.source_of(&self.schemas[other])?))
     }
 
     /// The newest version of a subject that is not deleted by itself.
@@ -113,6 +137,30 @@ impl WriterSchema {
                 Ok(WriterSchema::Protobuf(ProtobufSchema::parse(source)?.layout()))
             }
             SchemaFormat::Json => Err("its values need no conversion".to_owned()),
+        }
+    }
+
+    /// Gives each field the columns that are named after it in earlier versions. Returns them for the digest.
+    fn add_earlier_names(
+        &mut self,
+        earlier: impl Iterator<Item = WriterSchema>,
+        columns: &BTreeSet<String>,
+    ) -> String {
+        match self {
+            WriterSchema::Avro(schema) => {
+                let earlier = earlier.filter_map(|version| match version {
+                    WriterSchema::Avro(schema) => Some(schema),
+                    WriterSchema::Protobuf(_) => None,
+                });
+                avro::add_earlier_names(schema, earlier, columns)
+            }
+            WriterSchema::Protobuf(layout) => {
+                let earlier = earlier.filter_map(|version| match version {
+                    WriterSchema::Protobuf(layout) => Some(layout),
+                    WriterSchema::Avro(_) => None,
+                });
+                layout.add_earlier_names(earlier, columns)
+            }
         }
     }
 

@@ -95,7 +95,7 @@ impl Conversion<'_> {
             self.json.name(std::mem::replace(&mut separator, ","), &field.name)?;
             let data = self.data;
             self.value(field.kind, depth_left)?;
-            for name in &field.later_names {
+            for name in &field.other_names {
                 self.json.name(separator, name)?;
                 self.data = data;
                 self.value(field.kind, depth_left)?;

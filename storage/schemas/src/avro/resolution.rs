@@ -1,4 +1,4 @@
-//! Gives the records of a writer's schema the defaults and the new names of later schemas.
+//! Gives the records of a writer's schema the defaults and the new names of later schemas, and the old names of earlier ones.
 //!
 //! Unlike Avro's own resolution, this removes no field, because a log keeps all its columns.
 
@@ -33,13 +33,65 @@ pub(crate) fn resolve(
         added
             .extend(record.defaults.iter().map(|(name, json)| format!("{index}.{name} = {json};")));
         for (position, field) in record.fields.iter_mut().enumerate() {
-            field.later_names.retain(is_seen);
+            field.other_names.retain(is_seen);
             added.extend(
-                field.later_names.iter().map(|name| format!("{index}.{name} is {position};")),
+                field.other_names.iter().map(|name| format!("{index}.{name} is {position};")),
             );
         }
     }
     Ok(added)
+}
+
+/// Follows the aliases of the top fields back through the earlier versions, which come newest first. A field gets each
+/// name that is a column, unless another field has it. Returns the added names as text, for the digest.
+pub(crate) fn add_earlier_names(
+    writer: &mut AvroSchema,
+    earlier: impl Iterator<Item = AvroSchema>,
+    columns: &BTreeSet<String>,
+) -> String {
+    let AvroType::Record(record) = &mut writer.types[writer.root] else { return String::new() };
+    let mut unused = columns.clone();
+    // The position of the writer's field for each name that it may have in the next earlier version.
+    let mut positions = BTreeMap::new();
+    for (position, field) in record.fields.iter().enumerate() {
+        for name in field.other_names.iter().chain([&field.name]) {
+            unused.remove(name);
+        }
+        positions.insert(field.name.clone(), position);
+    }
+    unused.retain(|name| !record.defaults.contains_key(name));
+    let (mut names, mut earlier) = (follow_aliases(record, &mut positions), earlier);
+    while names.iter().filter(|(name, _)| unused.contains(name)).count() < unused.len()
+        && let Some(version) = earlier.next()
+    {
+        if let AvroType::Record(older) = &version.types[version.root] {
+            names.extend(follow_aliases(older, &mut positions));
+        }
+    }
+    let mut added = String::new();
+    for (name, position) in names.into_iter().filter(|(name, _)| unused.remove(name)) {
+        added += &format!("{name} was {position};");
+        record.fields[position].other_names.push(name);
+    }
+    added
+}
+
+/// Adds the aliases of the fields that `positions` knows, and returns them. No field has a name of another one.
+fn follow_aliases(
+    record: &AvroRecord,
+    positions: &mut BTreeMap<String, usize>,
+) -> Vec<(String, usize)> {
+    let kept: BTreeSet<_> = record.fields.iter().map(|field| &field.name).collect();
+    let mut found = Vec::new();
+    for field in &record.fields {
+        let Some(&position) = positions.get(&field.name) else { continue };
+        for alias in field.aliases.iter().filter(|alias| !kept.contains(alias)) {
+            if positions.insert(alias.clone(), position).is_none() {
+                found.push((alias.clone(), position));
+            }
+        }
+    }
+    found
 }
 
 struct Resolution<'a> {
@@ -86,7 +138,7 @@ impl Resolution<'_> {
         let (mut written, mut pairs) = (BTreeMap::new(), Vec::new());
         for (position, field) in record.fields.iter().enumerate() {
             written.extend(
-                field.later_names.iter().chain([&field.name]).map(|it| (it.clone(), position)),
+                field.other_names.iter().chain([&field.name]).map(|it| (it.clone(), position)),
             );
         }
         let kept: BTreeSet<_> = later.fields.iter().map(|field| &field.name).collect();
@@ -97,7 +149,7 @@ impl Resolution<'_> {
                 pairs.push((record.fields[*position].kind, field.kind));
             } else if let Some(position) = aliases.clone().find_map(|alias| written.get(alias)) {
                 record.defaults.remove(&field.name);
-                record.fields[*position].later_names.push(field.name.clone());
+                record.fields[*position].other_names.push(field.name.clone());
                 pairs.push((record.fields[*position].kind, field.kind));
             } else if let Some(json) = self
                 .default_json(field.kind, field.default.as_ref())

@@ -81,8 +81,8 @@ pub(crate) struct AvroField {
     pub(crate) kind: usize,
     pub(crate) aliases: Vec<String>,
     pub(crate) default: Option<Value>,
-    /// Its names in later schemas.
-    pub(crate) later_names: Vec<String>,
+    /// Its names in other versions of the schema.
+    pub(crate) other_names: Vec<String>,
 }
 
 impl AvroSchema {
@@ -166,7 +166,7 @@ impl AvroSchema {
                         kind: self.parse_type(&field["type"], namespace)?,
                         aliases: aliases(field),
                         default: field.get("default").cloned(),
-                        later_names: Vec::new(),
+                        other_names: Vec::new(),
                     })
                 };
                 let fields = list("fields")?.iter().map(field).collect::<Result<_, String>>()?;

@@ -196,7 +196,7 @@ impl<'a> Conversion<'a> {
                 self.stack[rest.clone()].iter().take_while(|it| it.field == position).count();
             let own = rest.start..rest.start + count;
             rest.start = own.end;
-            for key in [&field.key].into_iter().chain(field.later_keys.iter().filter(|_| is_root)) {
+            for key in [&field.key].into_iter().chain(field.other_keys.iter().filter(|_| is_root)) {
                 self.json.raw(std::mem::replace(&mut separator, ","))?;
                 self.json.raw(key)?;
                 self.field(field, own.clone(), depth_left)?;

@@ -52,8 +52,8 @@ pub(super) struct FieldLayout {
     pub(super) name: String,
     /// The name in JSON, with the colon.
     pub(super) key: String,
-    /// The keys of its names in later versions.
-    pub(super) later_keys: Vec<String>,
+    /// The keys of its names in other versions.
+    pub(super) other_keys: Vec<String>,
     /// A later version lacks it. A field that then has its number and a new name is another one.
     pub(super) is_removed: bool,
     pub(super) encoding: Encoding,
@@ -255,7 +255,7 @@ impl LayoutBuilder {
             number: field.number(),
             name: field.name().to_owned(),
             key: format!("{}:", serde_json::Value::from(field.name())),
-            later_keys: Vec::new(),
+            other_keys: Vec::new(),
             is_removed: false,
             encoding: encoding(field),
             kind,

@@ -1,4 +1,4 @@
-//! Adds to the messages of a writer what a later version says about their fields, as far as a log has columns for them.
+//! Adds to the messages of a writer what other versions say about their fields, as far as a log has columns for them.
 
 use super::compatibility::Encoding;
 use super::layout::{
@@ -15,7 +15,7 @@ impl ProtobufLayout {
         for message in self.messages.iter_mut().filter(|it| it.form == MessageForm::Object) {
             let Some(later_message) = messages.get(&message.name) else { continue };
             changes += &release_names(message, later_message);
-            let keys = message.fields.iter().flat_map(|it| it.later_keys.iter().chain([&it.key]));
+            let keys = message.fields.iter().flat_map(|it| it.other_keys.iter().chain([&it.key]));
             let keys = BTreeSet::from_iter(keys.cloned());
             for field in later_message.fields.iter().filter(|it| columns.contains(&it.name)) {
                 let earlier = message.later_defaults.remove(&field.key);
@@ -25,7 +25,7 @@ impl ProtobufLayout {
                 let position = position_of(message, field.number);
                 match position.map(|it| &mut message.fields[it]).filter(|it| !it.is_removed) {
                     Some(written) => {
-                        written.later_keys.push(field.key.clone());
+                        written.other_keys.push(field.key.clone());
                         changes += &format!("{}.{} is {};", message.name, field.name, field.number);
                     }
                     None => {
@@ -38,6 +38,45 @@ impl ProtobufLayout {
                     }
                 }
             }
+        }
+        changes
+    }
+
+    /// Follows each field back through the earlier versions, which come newest first, until one lacks its number or has
+    /// another type. The field gets each name that is a column, unless another one has it. Returns the changes for a digest.
+    pub(crate) fn add_earlier_names(
+        &mut self,
+        earlier: impl Iterator<Item = ProtobufLayout>,
+        columns: &BTreeSet<String>,
+    ) -> String {
+        let mut followed = Vec::new();
+        for (index, message) in self.messages.iter().enumerate() {
+            if message.form == MessageForm::Object {
+                followed.extend((0..message.fields.len()).map(|position| (index, position)));
+            }
+        }
+        let mut changes = String::new();
+        for version in earlier {
+            let messages = BTreeMap::from_iter(version.messages.iter().map(|old| (&old.name, old)));
+            followed.retain(|&(index, position)| {
+                let message = &self.messages[index];
+                let field = &message.fields[position];
+                let old = messages.get(&message.name).and_then(|old_message| {
+                    Some(&old_message.fields[position_of(old_message, field.number)?])
+                });
+                let Some(old) = old.filter(|old| version.type_of(old) == self.type_of(field))
+                else {
+                    return false;
+                };
+                if old.key != field.key
+                    && columns.contains(&old.name)
+                    && !has_key(message, &old.key)
+                {
+                    changes += &format!("{}.{} was {};", message.name, old.name, old.number);
+                    self.messages[index].fields[position].other_keys.push(old.key.clone());
+                }
+                true
+            });
         }
         changes
     }
@@ -55,7 +94,7 @@ impl ProtobufLayout {
                 let found =
                     position_of(later_message, field.number).map(|it| &later_message.fields[it]);
                 found.is_some_and(|it| {
-                    let has_its_name = it.key == field.key || field.later_keys.contains(&it.key);
+                    let has_its_name = it.key == field.key || field.other_keys.contains(&it.key);
                     later.type_of(it) == self.type_of(field) && (!field.is_removed || has_its_name)
                 })
             };
@@ -82,6 +121,11 @@ fn position_of(message: &MessageLayout, number: u32) -> Option<usize> {
     message.fields.binary_search_by_key(&number, |it| it.number).ok()
 }
 
+fn has_key(message: &MessageLayout, key: &String) -> bool {
+    message.later_defaults.contains_key(key)
+        || message.fields.iter().any(|field| field.key == *key || field.other_keys.contains(key))
+}
+
 fn default_of(field: &FieldLayout) -> Option<Vec<u8>> {
     match &field.shape {
         FieldShape::Single(json) => Some(json.clone()).filter(|json| json != b"null"),
@@ -105,12 +149,12 @@ fn release_names(message: &mut MessageLayout, later: &MessageLayout) -> String {
                 *owner != number && (later_key.is_some() || numbers.contains(owner))
             })
         };
-        if field.later_keys.extract_if(.., |key| is_taken(key)).count() > 0 {
+        if field.other_keys.extract_if(.., |key| is_taken(key)).count() > 0 {
             changes += &format!("{}.{number} loses a name;", message.name);
         }
         if is_taken(&field.key) {
             field.key = later_key.map_or_else(|| format!("\"{number}\":"), |it| (*it).clone());
-            field.later_keys.retain(|it| *it != field.key);
+            field.other_keys.retain(|it| *it != field.key);
             message.later_defaults.remove(&field.key);
             changes += &format!("{}.{number} is {};", message.name, field.key);
         }

@@ -225,6 +225,25 @@ fn a_later_version_gives_names_and_defaults() {
 }
 
 #[test]
+fn an_earlier_version_gives_the_names_of_columns() {
+    let layout = |fields: &&str| {
+        parse(&format!("syntax = 'proto3'; message M {{ {fields} }}")).unwrap().layout()
+    };
+    let columns = ["a", "b"].map(str::to_owned).into();
+    for (own, earlier, expected) in [
+        ("string c = 1;", &["string b = 1;", "string a = 1;"][..], r#"{"c":"o","b":"o","a":"o"}"#),
+        ("string c = 1;", &["string x = 1;", "string a = 1;"], r#"{"c":"o","a":"o"}"#),
+        ("string c = 1;", &["", "string a = 1;"], r#"{"c":"o"}"#),
+        ("string c = 1;", &["int32 a = 1;"], r#"{"c":"o"}"#),
+        ("string c = 1; string a = 2;", &["string a = 1;"], r#"{"c":"o","a":""}"#),
+    ] {
+        let mut writer = layout(&own);
+        writer.add_earlier_names(earlier.iter().map(layout), &columns);
+        assert_eq!(convert(&writer, b"\x0a\x01o").unwrap(), expected, "{earlier:?}");
+    }
+}
+
+#[test]
 fn a_reference_can_have_another_name_than_its_import() {
     let files = vec![
         SourceFile { name: "d.proto", text: "message D {}" },
