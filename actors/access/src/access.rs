@@ -8,7 +8,7 @@ use crate::login_limit::LoginLimit;
 use crate::quota::QuotaAccounts;
 use crate::reload::reload_child;
 use pyralog_behaviour::ChildSpec;
-use pyralog_directory::{AccessState, FeatureLevel};
+use pyralog_directory::{AccessState, Directory, FeatureLevel};
 use pyralog_env::{Clock, Entropy};
 use pyralog_model::{ApiError, ErrorCode};
 use pyralog_pharaoh::DirectoryHub;
@@ -31,6 +31,8 @@ const HASHES_MAX: usize = 2;
 pub struct AccessSettings {
     /// True if every client needs a login, and TLS unless it is on loopback.
     pub is_secure: bool,
+    /// True if the node is open only because it listens on loopback. It is secure while its cluster has rules.
+    pub is_secure_with_rules: bool,
     /// The cookie and the certificates.
     pub trust: Option<Trust>,
     /// The issuer whose JWTs log users in.
@@ -85,7 +87,23 @@ impl Access {
 
     /// True if every client needs a login.
     pub fn is_secure(&self) -> bool {
-        self.0.settings.is_secure
+        let AccessSettings { is_secure, is_secure_with_rules, .. } = self.0.settings;
+        is_secure || (is_secure_with_rules && self.directory().access().rules().next().is_some())
+    }
+
+    pub(crate) fn check_accepts_anonymous(&self) -> Result<(), ApiError> {
+        let message = if self.0.settings.is_secure {
+            "this node needs a login; use `pyralog login`, or send a password or a token"
+        } else if self.is_secure() {
+            "this node needs a login, because its cluster has rules; use `pyralog login`, or start it with --insecure"
+        } else {
+            return Ok(());
+        };
+        Err(ApiError::new(ErrorCode::Unauthenticated, message))
+    }
+
+    pub(crate) fn directory(&self) -> Arc<Directory> {
+        self.0.hub.directory()
     }
 
     /// The cookie and the certificates.
@@ -151,7 +169,7 @@ impl Access {
 
     /// The jobs that reload files and write the audit log. A node without logs audits to its own log.
     pub fn children(&self, shen: Option<Shen>) -> [ChildSpec; 2] {
-        [reload_child(self), audit_child(self, shen)]
+        [reload_child(self, shen.clone()), audit_child(self, shen)]
     }
 }
 

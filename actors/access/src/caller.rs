@@ -1,16 +1,18 @@
 //! The principal of a request, and the only place that asks the rules.
 
+mod changes;
 mod stored;
 
 pub use stored::StoredCaller;
 
 use crate::access::lock;
-use crate::audit::{AuditEvent, AuditOutcome, MANAGEMENT};
+use crate::audit::{AuditEvent, AuditOutcome};
 use crate::proof::LoginProof;
 use crate::{Access, ClientInfo};
-use pyralog_directory::{AccessChange, AccessQuestion, AccessState, FeatureLevel, QuotaKind};
-use pyralog_model::{ADMIN, ANONYMOUS, ApiError, CLUSTER_NAME, ErrorCode, Operation, ResourceType};
-use pyralog_shen::Shen;
+use pyralog_directory::{AccessQuestion, Directory, FeatureLevel, QuotaKind};
+use pyralog_model::{
+    ADMIN, ANONYMOUS, ApiError, CLUSTER_NAME, ErrorCode, Operation, ResourceType, SCHEMAS_LOG,
+};
 use pyralog_trust::LoginToken;
 use std::collections::HashMap;
 use std::fmt;
@@ -70,9 +72,10 @@ struct Principal {
     grants: Mutex<Grants>,
 }
 
-/// What the rules of one revision have allowed to a caller.
+/// What the rules have allowed to a caller.
 #[derive(Default)]
 struct Grants {
+    /// The last command of the directory at their last check. The sources of logs count as well as the rules.
     revision: u64,
     /// Each grant has the time of its last audit event.
     by_name: HashMap<Box<str>, Vec<(Operation, ResourceType, i64)>>,
@@ -154,7 +157,7 @@ impl Caller {
     /// Runs `check` unless the answer needs no rule.
     fn ask(
         &self,
-        check: impl FnOnce(&Principal, &AccessState) -> Result<(), ApiError>,
+        check: impl FnOnce(&Principal, &Directory) -> Result<(), ApiError>,
     ) -> Result<(), ApiError> {
         match &self.0 {
             CallerKind::Nobody => {
@@ -162,9 +165,9 @@ impl Caller {
             }
             CallerKind::Node => Ok(()),
             CallerKind::Principal(principal) => {
-                let state = principal.access.state();
-                principal.check_login(&state)?;
-                check(principal, &state)
+                let directory = principal.access.directory();
+                principal.check_login(&directory)?;
+                check(principal, &directory)
             }
         }
     }
@@ -187,7 +190,7 @@ impl Caller {
         resource: ResourceType,
         name: &str,
     ) -> Result<(), ApiError> {
-        self.ask(|principal, state| principal.check(state, operation, resource, name))
+        self.ask(|principal, directory| principal.check(directory, operation, resource, name))
     }
 
     /// As `check`, for the cluster.
@@ -217,9 +220,9 @@ impl Caller {
     /// # Errors
     /// As `check`.
     pub fn check_any(&self, operation: Operation, resource: ResourceType) -> Result<(), ApiError> {
-        self.ask(|principal, state| {
+        self.ask(|principal, directory| {
             if !principal.is_limited()
-                || state.authorize_any(principal.question(operation, resource))
+                || directory.access().authorize_any(principal.question(operation, resource))
             {
                 return Ok(());
             }
@@ -254,10 +257,10 @@ impl Caller {
     pub fn may(&self, operation: Operation, resource: ResourceType, name: &str) -> bool {
         match &self.0 {
             CallerKind::Principal(principal) => {
-                let state = principal.access.state();
-                principal.check_login(&state).is_ok()
+                let directory = principal.access.directory();
+                principal.check_login(&directory).is_ok()
                     && (!principal.is_limited()
-                        || principal.is_allowed(&state, operation, resource, name))
+                        || principal.missing_right(&directory, operation, resource, name).is_none())
             }
             other => matches!(other, CallerKind::Node),
         }
@@ -272,6 +275,12 @@ impl Caller {
             Some(log) => self.check(Operation::Describe, ResourceType::Log, log),
             None => self.check(operation, ResourceType::Actor, name),
         }
+    }
+
+    /// True if the caller may read the schemas of a subject, from the registry or from its log.
+    pub fn may_read_schemas(&self, subject: &str) -> bool {
+        self.may(Operation::Read, ResourceType::Subject, subject)
+            || self.may(Operation::Read, ResourceType::Log, SCHEMAS_LOG)
     }
 
     /// True if lists may show this actor.
@@ -320,7 +329,9 @@ impl Caller {
     /// # Errors
     /// As `check`.
     pub fn check_again(&self) -> Result<(), ApiError> {
-        self.ask(|principal, state| principal.grants(state).revoked.clone().map_or(Ok(()), Err))
+        self.ask(|principal, directory| {
+            principal.grants(directory).revoked.clone().map_or(Ok(()), Err)
+        })
     }
 
     /// Returns when `check_again` fails.
@@ -431,27 +442,6 @@ impl Caller {
         Ok((token.sign(&principal.access.cookie()), token))
     }
 
-    /// Changes users, rules and quotas, and writes each change to the audit log.
-    ///
-    /// # Errors
-    /// As `check_management` and `Administration::change_access`.
-    pub async fn change_access(
-        &self,
-        shen: &Shen,
-        changes: &[AccessChange],
-    ) -> Result<(), ApiError> {
-        let are_quotas = changes.iter().all(|change| matches!(change, AccessChange::SetQuota(..)));
-        let operation = if are_quotas { Operation::AlterConfigs } else { Operation::Alter };
-        if changes.is_empty() {
-            return Ok(());
-        } else if self.is_anonymous() || !self.may(operation, ResourceType::Cluster, CLUSTER_NAME) {
-            self.check_management(operation)?;
-        }
-        shen.admin().change_access(changes).await?;
-        changes.iter().for_each(|change| self.record(MANAGEMENT, &change.to_string()));
-        Ok(())
-    }
-
     pub(crate) fn record_login(&self) {
         if let CallerKind::Principal(principal) = &self.0 {
             principal.access.audit_hourly(principal.event("login", "", AuditOutcome::Allowed));
@@ -468,8 +458,12 @@ impl Principal {
         }
     }
 
-    fn check_login(&self, state: &AccessState) -> Result<(), ApiError> {
-        let Some(cause) = self.proof.end(&self.access, state, &self.name) else { return Ok(()) };
+    fn check_login(&self, directory: &Directory) -> Result<(), ApiError> {
+        if self.name.strip_prefix("User:") == Some(ANONYMOUS) {
+            return self.access.check_accepts_anonymous();
+        }
+        let ended = self.proof.end(&self.access, directory.access(), &self.name);
+        let Some(cause) = ended else { return Ok(()) };
         Err(ApiError::new(ErrorCode::Unauthenticated, format!("{cause}; log in again")))
     }
 
@@ -483,29 +477,40 @@ impl Principal {
         }
     }
 
+    /// The name for which the rules refuse the operation: `name` itself, or a source of the log that is read.
     /// A program needs no rule to see itself, and to call its own functions.
-    fn is_allowed(
+    fn missing_right<'a>(
         &self,
-        state: &AccessState,
+        directory: &'a Directory,
         operation: Operation,
         resource: ResourceType,
-        name: &str,
-    ) -> bool {
+        name: &'a str,
+    ) -> Option<&'a str> {
         let is_own =
             resource == ResourceType::Program && self.name.strip_prefix("Program:") == Some(name);
-        (is_own && matches!(operation, Operation::Write | Operation::Describe))
-            || state.authorize(self.question(operation, resource), name)
+        if is_own && matches!(operation, Operation::Write | Operation::Describe) {
+            return None;
+        }
+        let question = self.question(operation, resource);
+        let is_refused = |name: &&str| !directory.access().authorize(question, name);
+        if is_refused(&name) {
+            Some(name)
+        } else if (operation, resource) == (Operation::Read, ResourceType::Log) {
+            directory.sources_of(name).into_iter().find(is_refused)
+        } else {
+            None
+        }
     }
 
     fn check(
         &self,
-        state: &AccessState,
+        directory: &Directory,
         operation: Operation,
         resource: ResourceType,
         name: &str,
     ) -> Result<(), ApiError> {
         use Operation::{Alter, AlterConfigs, Create, Delete, Read, Write};
-        if !self.is_limited() && !state.is_used() && !self.access.is_secure() {
+        if !self.is_limited() && !directory.access().is_used() && !self.access.is_secure() {
             return Ok(());
         }
         let (now_ms, is_change) =
@@ -513,7 +518,7 @@ impl Principal {
         let is_recent = |it: &(Operation, ResourceType, i64)| {
             (it.0, it.1) == (operation, resource) && it.2.abs_diff(now_ms) < GRANT_AUDIT_MS as u64
         };
-        let mut grants = self.grants(state);
+        let mut grants = self.grants(directory);
         if !is_change
             && grants.by_name.get(name).is_some_and(|granted| granted.iter().any(is_recent))
         {
@@ -522,17 +527,18 @@ impl Principal {
         let event =
             |outcome| self.event(operation.as_str(), &audited_name(resource, name), outcome);
         let has_rules = self.is_limited() || self.name.starts_with("Program:");
-        match !has_rules || self.is_allowed(state, operation, resource, name) {
-            false if self.is_limited() => {
+        match has_rules.then(|| self.missing_right(directory, operation, resource, name)).flatten()
+        {
+            Some(refused) if self.is_limited() => {
                 self.access.audit(event(AuditOutcome::Denied));
-                return Err(self.denial(operation, resource, name));
+                return Err(self.denial(operation, resource, name, refused));
             }
-            false => self.access.audit_hourly(event(AuditOutcome::WouldBeDenied)),
-            true if is_change => self.access.audit(event(AuditOutcome::Allowed)),
-            true if matches!(operation, Read | Write) => {
+            Some(_) => self.access.audit_hourly(event(AuditOutcome::WouldBeDenied)),
+            None if is_change => self.access.audit(event(AuditOutcome::Allowed)),
+            None if matches!(operation, Read | Write) => {
                 self.access.audit_hourly(event(AuditOutcome::Allowed))
             }
-            true => {}
+            None => {}
         }
         if name.len() <= pyralog_model::AccessRule::NAME_BYTES_MAX {
             if grants.by_name.len() >= GRANTS_MAX {
@@ -546,27 +552,37 @@ impl Principal {
     }
 
     /// The grants that still hold.
-    fn grants(&self, state: &AccessState) -> MutexGuard<'_, Grants> {
-        let mut grants = lock(&self.grants);
-        if std::mem::replace(&mut grants.revision, state.revision()) != state.revision()
-            && self.is_limited()
-        {
+    fn grants(&self, directory: &Directory) -> MutexGuard<'_, Grants> {
+        let (mut grants, revision) = (lock(&self.grants), directory.last_index());
+        if std::mem::replace(&mut grants.revision, revision) != revision && self.is_limited() {
             let Grants { by_name, revoked, .. } = &mut *grants;
             for (name, granted) in by_name {
-                for (operation, resource, _) in
-                    granted.extract_if(.., |it| !self.is_allowed(state, it.0, it.1, name))
-                {
-                    revoked.get_or_insert_with(|| self.denial(operation, resource, name));
-                }
+                granted.retain(|&(operation, resource, _)| {
+                    let refused = self.missing_right(directory, operation, resource, name);
+                    if let (Some(refused), None) = (refused, &*revoked) {
+                        *revoked = Some(self.denial(operation, resource, name, refused));
+                    }
+                    refused.is_none()
+                });
             }
         }
         grants
     }
 
-    fn denial(&self, operation: Operation, resource: ResourceType, name: &str) -> ApiError {
+    /// `name` is the result of `missing_right` for `asked`.
+    fn denial(
+        &self,
+        operation: Operation,
+        resource: ResourceType,
+        asked: &str,
+        name: &str,
+    ) -> ApiError {
         let shown = &name[..name.floor_char_boundary(pyralog_model::AccessRule::NAME_BYTES_MAX)];
         let what = match resource {
             ResourceType::Cluster => "the cluster".to_owned(),
+            _ if asked != name => {
+                format!("log '{}', whose records this log has", shown.escape_debug())
+            }
             _ => format!("{} '{}'", resource.as_str(), shown.escape_debug()),
         };
         let command = grant_command(&self.name, operation, resource, name);

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Invariant ACCESS: on a secure node, a client learns or changes only what a rule allows. The node that the
-//! client has reached checks its request. Other nodes trust that node, so no principal travels over a link.
+//! client has reached checks its request. Other nodes trust that node. Only the tasks of a query name their
+//! caller, because the records decide which schemas they need.
 
 mod access;
 mod audit;

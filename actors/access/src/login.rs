@@ -44,16 +44,12 @@ impl Access {
     /// `unauthenticated`; `unavailable` while the node starts.
     pub async fn login_without_credentials(&self, client: &ClientInfo) -> Result<Caller, ApiError> {
         let Some(certificate) = &client.certificate else {
-            return match self.is_secure() {
-                true => Err(unauthenticated(
-                    "this node needs a login; use `pyralog login`, or send a password or a token",
-                )),
-                false => Ok(self.caller(
-                    format!("User:{ANONYMOUS}"),
-                    LoginProof::default(),
-                    Some(client),
-                )),
-            };
+            self.check_accepts_anonymous()?;
+            return Ok(self.caller(
+                format!("User:{ANONYMOUS}"),
+                LoginProof::default(),
+                Some(client),
+            ));
         };
         let is_usable = |name: &&str| {
             // A name with `CN=` would get the rules of the certificate that has this subject.

@@ -1,25 +1,42 @@
-//! Reads the cookie, the certificates and the keys of the OpenID provider again.
+//! Reads the cookie, the certificates and the keys of the OpenID provider again, and corrects the subjects of denials.
 
 use crate::Access;
 use pyralog_behaviour::{ChildSpec, JobPause, JobResult, PeriodicJob, Vitals};
+use pyralog_shen::Shen;
 use std::future::ready;
 use std::time::Duration;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
+#[derive(Clone)]
 struct ReloadJob {
     access: Access,
+    shen: Option<Shen>,
     /// The errors of the last round, which are not logged again.
     logged: Vec<String>,
 }
 
-pub(crate) fn reload_child(access: &Access) -> ChildSpec {
-    let create = |access| ready(ReloadJob { access, logged: Vec::new() });
-    ChildSpec::job("access", "access", access, create)
+pub(crate) fn reload_child(access: &Access, shen: Option<Shen>) -> ChildSpec {
+    let job = ReloadJob { access: access.clone(), shen, logged: Vec::new() };
+    ChildSpec::job("access", "access", &job, ready)
 }
 
 impl PeriodicJob for ReloadJob {
     async fn run(&mut self, _: &Vitals) -> JobResult {
+        let reloaded = self.reload().await;
+        if let Some(shen) = &self.shen {
+            self.access.correct_denials(shen).await?;
+        }
+        reloaded
+    }
+
+    fn pause(&self) -> JobPause {
+        JobPause::Exactly(RELOAD_INTERVAL)
+    }
+}
+
+impl ReloadJob {
+    async fn reload(&mut self) -> JobResult {
         let Some(trust) = self.access.trust().cloned() else { return Ok(()) };
         let now_ms = self.access.now_ms();
         let errors = tokio::task::spawn_blocking(move || trust.reload(now_ms)).await?;
@@ -32,9 +49,5 @@ impl PeriodicJob for ReloadJob {
         }
         self.logged = errors;
         if self.logged.is_empty() { Ok(()) } else { Err(self.logged.join("; ").into()) }
-    }
-
-    fn pause(&self) -> JobPause {
-        JobPause::Exactly(RELOAD_INTERVAL)
     }
 }

@@ -57,6 +57,7 @@ fn secure_access(cookie: Cookie) -> Access {
     std::fs::write(keys.path(), set.to_string()).unwrap();
     let settings = AccessSettings {
         is_secure: true,
+        is_secure_with_rules: false,
         trust: Some(Trust::new(TrustSettings::default(), cookie, 0).unwrap()),
         oidc: Some(
             OidcProvider::new(OidcSettings {

@@ -52,6 +52,31 @@ async fn a_right_in_use_ends_with_its_rule() {
 }
 
 #[pyralog_scheduler::test(flavor = "multi_thread")]
+async fn a_denial_that_an_earlier_release_has_stored_as_typed_is_corrected() {
+    let (mut node, access, _) = start().await;
+    for deny in [true, false] {
+        let rule = AccessRule {
+            principal: "User:CN = intern, O = Acme".into(),
+            resource: ResourceType::Log,
+            name: "salaries".into(),
+            prefix: false,
+            operation: Operation::Read,
+            deny,
+            host: "*".into(),
+        };
+        change(&node, AccessChange::AddRule(rule)).await;
+    }
+    node.supervise(access.children(Some(node.shen.clone())).into()).await;
+    sleep(Duration::from_secs(11)).await;
+    let expected = [
+        "User:CN = intern, O = Acme may read log salaries",
+        "User:CN=intern,O=Acme may not read log salaries",
+        "User:O=Acme,CN=intern may not read log salaries",
+    ];
+    assert_eq!(Vec::from_iter(access.state().rules().map(ToString::to_string)), expected);
+}
+
+#[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_login_ends_with_its_password() {
     let (node, access, caller) = start().await;
     caller.check_login().unwrap();

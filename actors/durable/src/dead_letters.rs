@@ -61,6 +61,7 @@ impl DurableActors {
             headers,
         };
         self.prepare_log_for(&output).await?;
+        self.0.shen.admin().add_source(&output.log, input).await?;
         Ok(TimedOutput { output, timestamp: Some(record.timestamp) })
     }
 

@@ -26,8 +26,12 @@ pub async fn change(
     // Another node may just have added a rule. An old copy would hide that this request deletes it.
     context.shen.view().wait_for_current_directory(DIRECTORY_TIMEOUT).await?;
     let before = context.access.state();
-    let (add, mut delete): (BTreeSet<_>, BTreeSet<_>) =
-        (add.into_iter().collect(), delete.into_iter().collect());
+    let stored_forms = |rule: &AccessRule| context.access.stored_forms(rule);
+    let add: Vec<_> = add.iter().map(stored_forms).collect::<Result<_, _>>()?;
+    let add: BTreeSet<_> = add.into_iter().flatten().collect();
+    // An earlier release may have stored a rule as it was typed.
+    let other_forms = Vec::from_iter(delete.iter().flat_map(stored_forms).flatten());
+    let mut delete: BTreeSet<_> = delete.into_iter().chain(other_forms).collect();
     delete.retain(|rule| before.has_rule(rule) && !add.contains(rule));
     let add: Vec<_> = add.into_iter().filter(|rule| !before.has_rule(rule)).collect();
     let rules = delete.iter().chain(&add).cloned().collect();

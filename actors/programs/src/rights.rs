@@ -130,6 +130,9 @@ impl RunningProgram {
         let triggers = &program.declarations().triggers;
         let mut needed: BTreeSet<_> =
             triggers.iter().map(|trigger| (Read, trigger.log.clone())).collect();
+        let directory = self.services.shen.view().directory();
+        let sources = triggers.iter().flat_map(|trigger| directory.sources_of(&trigger.log));
+        needed.extend(sources.map(|log| (Read, log.to_owned())));
         needed.extend(
             triggers.iter().filter(|it| it.skip_faults).map(|it| (Write, dead_letter_log(&it.log))),
         );

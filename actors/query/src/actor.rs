@@ -14,6 +14,7 @@ use crate::{
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::SchemaProvider;
 use futures::future::BoxFuture;
+use pyralog_access::Access;
 use pyralog_behaviour::{ChildContext, ChildSpec, Observe, Vitals};
 use pyralog_cluster::{Links, PeerStream, ServiceFuture, StreamService, StreamServiceId};
 use pyralog_groups::Transactions;
@@ -45,6 +46,8 @@ pub struct QueryEngineArguments {
     pub queries: Queries,
     /// Access to the logs.
     pub shen: Shen,
+    /// The rights of the users for whom other nodes send tasks.
+    pub access: Access,
     /// The coordinators, which say which transactions a query sees.
     pub transactions: Transactions,
     /// The client of the Obelisks.
@@ -100,6 +103,7 @@ impl Actor for QueryEngine {
         let QueryEngineArguments {
             queries,
             shen,
+            access,
             transactions,
             pharaoh,
             system,
@@ -110,8 +114,16 @@ impl Actor for QueryEngine {
             settings,
         } = arguments;
 
-        let sources =
-            QuerySources { shen, transactions, pharaoh, system, ids, programs, column_files };
+        let sources = QuerySources {
+            shen,
+            access,
+            transactions,
+            pharaoh,
+            system,
+            ids,
+            programs,
+            column_files,
+        };
         let engine = Engine::start(sources, links.clone(), settings, queries.atomic_counters())?;
         let engine = Arc::new(engine);
         queries.set_engine(&engine);

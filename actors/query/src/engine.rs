@@ -37,6 +37,7 @@ use datafusion::execution::session_state::SessionState;
 use futures::FutureExt;
 use idle_queries::IdleQueries;
 use memory::QueryMemory;
+use pyralog_access::Access;
 use pyralog_cluster::{Links, PeerStream, StreamServiceId};
 use pyralog_groups::Transactions;
 use pyralog_model::ApiError;
@@ -51,6 +52,7 @@ use threads::QueryThreads;
 #[derive(Clone)]
 pub(crate) struct QuerySources {
     pub(crate) shen: Shen,
+    pub(crate) access: Access,
     pub(crate) transactions: Transactions,
     pub(crate) pharaoh: Pharaoh,
     pub(crate) system: Arc<dyn SchemaProvider>,

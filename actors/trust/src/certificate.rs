@@ -2,7 +2,7 @@
 
 mod subject;
 
-pub use subject::is_misspelled_subject;
+pub use subject::{is_misspelled_subject, subjects_meant_by};
 
 use crate::credential_id;
 use jiff::civil::DateTime;

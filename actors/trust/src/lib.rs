@@ -17,7 +17,7 @@ mod cookie;
 mod token;
 mod trust;
 
-pub use certificate::{CertificateFacts, is_misspelled_subject};
+pub use certificate::{CertificateFacts, is_misspelled_subject, subjects_meant_by};
 pub use configs::{
     TrustError, certificate_refusal, config_for_client, config_for_client_with_certificate,
 };

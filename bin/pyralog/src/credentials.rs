@@ -35,9 +35,10 @@ impl NodeCredentials {
         let trust = Trust::new(files, cookie, clock.wall().0)
             .map_err(|error| invalid(error.to_string()))?;
         let oidc = security.oidc().map(OidcProvider::new).transpose().map_err(invalid)?;
+        let is_secure_with_rules = !is_secure && !security.insecure && !security.is_dev;
         Ok(NodeCredentials {
             trust: trust.clone(),
-            access: AccessSettings { is_secure, trust: Some(trust), oidc },
+            access: AccessSettings { is_secure, is_secure_with_rules, trust: Some(trust), oidc },
         })
     }
 }

@@ -13,7 +13,8 @@ use std::sync::Arc;
 
 /// Runs `pyralog` without a subcommand: a node with the configured data directory.
 pub fn node(flags: NodeFlags, simulation: Option<Arc<dyn Simulation>>) -> Result<(), Failure> {
-    let (settings, config) = NodeSettings::load(&flags.config_layers(flags.dev_defaults))?;
+    let (mut settings, config) = NodeSettings::load(&flags.config_layers(flags.dev_defaults))?;
+    settings.security.is_dev = flags.dev_defaults;
     in_runtime(RunParameters {
         settings,
         config,
@@ -45,6 +46,7 @@ pub fn dev(
             .help("omit --role, or start a node with one role by `pyralog --role ROLE`"));
     }
     let (mut settings, config) = NodeSettings::load(&flags.config_layers(true))?;
+    settings.security.is_dev = true;
     if (demo || mirror.is_some()) && settings.is_secure() {
         let message =
             format!("--{} needs a node without logins", if demo { "demo" } else { "mirror" });

@@ -3,7 +3,9 @@
 //! Invariant ACCESS: on a secure node, a client learns or changes only what a rule allows.
 
 use crate::{FeatureLevel, Revocation};
-use pyralog_model::{ADMIN, ANONYMOUS, AccessRule, ApiError, ErrorCode, Operation, ResourceType};
+use pyralog_model::{
+    ADMIN, ANONYMOUS, AccessRule, ApiError, ErrorCode, Operation, ResourceType, SCHEMAS_LOG,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -224,8 +226,12 @@ impl AccessState {
         let rules = self
             .rules_of(question)
             .flat_map(|rules| patterns.clone().filter_map(|it| rules.get(it)));
+        // This log has the schemas of all subjects. A mirror must see it, to report that it cannot read it.
+        let needs_exact_name = (question.resource, name) == (ResourceType::Log, SCHEMAS_LOG)
+            && !matches!(question.operation, Operation::Describe | Operation::DescribeConfigs);
         let applies = |rule: &&AccessRule| {
             rule.matches(question.resource, name)
+                && (rule.deny || !needs_exact_name || (rule.name == name && !rule.prefix))
                 && rule.covers(question.operation, question.address)
         };
         rules.flatten().filter(applies).map(|rule| !rule.deny).min()

@@ -30,6 +30,7 @@ mod origins;
 mod properties;
 mod revocations;
 mod snapshot;
+mod sources;
 
 #[cfg(test)]
 mod tests;

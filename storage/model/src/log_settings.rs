@@ -3,12 +3,14 @@
 //! compaction, `timestamps` the limits for timestamps. `ignored` lists settings of Kafka that are
 //! accepted but have no effect. `first_level` has what feature level 1 can store.
 //! `tiering` has the settings of logs whose old records are only in the bucket, and `schemas` those of the registry.
+//! `sources` names the logs that a log has records of.
 
 mod cleanup;
 mod encoding;
 mod first_level;
 mod ignored;
 mod schemas;
+mod sources;
 #[cfg(test)]
 mod tests;
 mod tiering;
@@ -109,6 +111,12 @@ pub enum SettingError {
     /// The change was made without knowledge of a split.
     #[error("the shards of the log were split meanwhile; repeat the change")]
     SplitMeanwhile,
+    /// The change was made without knowledge of a new source.
+    #[error("the log has got records of another log meanwhile; repeat the change")]
+    SourceAddedMeanwhile,
+    /// The names of the sources exceed their limit.
+    #[error("the log has records of too many other logs; use a further log")]
+    TooManySources,
     /// The durability of a log cannot be changed.
     #[error(
         "'pyralog.durability' is '{from}' and cannot be changed to '{to}': \
@@ -222,6 +230,7 @@ impl LogSettings {
         }
         match timestamps::validate(key, value)
             .or_else(|| schemas::validate(key, value))
+            .or_else(|| sources::validate(key, value))
             .or_else(|| ignored::validate(key, value))
         {
             Some(Ok(())) => Ok(()),
@@ -260,7 +269,7 @@ impl LogSettings {
     /// Checks that a log with the settings `present` can change to these settings.
     ///
     /// # Errors
-    /// `DurabilityFixed`, `SplitMeanwhile`, and the errors of `validate`.
+    /// `DurabilityFixed`, `SplitMeanwhile`, `SourceAddedMeanwhile`, and the errors of `validate`.
     pub fn validate_change(&self, present: &LogSettings) -> Result<(), SettingError> {
         let (from, to) = (present.durability, self.durability);
         if from != to {
@@ -268,6 +277,9 @@ impl LogSettings {
         }
         if present.first_shards().is_some_and(|first| self.first_shards() != Some(first)) {
             return Err(SettingError::SplitMeanwhile);
+        }
+        if !present.sources().all(|source| self.sources().any(|kept| kept == source)) {
+            return Err(SettingError::SourceAddedMeanwhile);
         }
         if present.is_tiered() && !self.is_tiered() {
             return Err(SettingError::Tiering(
@@ -328,7 +340,7 @@ impl LogSettings {
                 self.min_in_sync_replicas = defaults.min_in_sync_replicas;
             }
             Some(row) => self.set_field(key, &row.value)?,
-            None if LogSettings::is_key(key) => {}
+            None if LogSettings::is_key(key) && !is_reserved(key) => {}
             None => {
                 return Err(SettingError::UnknownKey { key: key.to_owned(), known: known_keys() });
             }
@@ -378,7 +390,7 @@ impl LogSettings {
 
 /// True for a setting that only the cluster itself sets.
 fn is_reserved(key: &str) -> bool {
-    [FIRST_SHARDS, schemas::REGISTRY].contains(&key)
+    [FIRST_SHARDS, schemas::REGISTRY, sources::SOURCES].contains(&key)
 }
 
 fn known_keys() -> String {

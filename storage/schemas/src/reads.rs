@@ -251,6 +251,12 @@ impl RegistryState {
         false
     }
 
+    /// True if `may_read` accepts a subject that has ever had this schema, or one that refers to it.
+    pub(crate) fn is_readable(&self, schema: usize, may_read: &dyn Fn(&str) -> bool) -> bool {
+        self.uses_of(schema).any(|(subject, _)| may_read(subject))
+            || self.versions_of_schema(schema).any(|version| self.is_used_by(&version, may_read))
+    }
+
     /// The level that is set for a subject, or for the whole registry.
     pub fn own_level(&self, subject: Option<&str>) -> Option<CompatibilityLevel> {
         self.levels.get(&subject.map(str::to_owned)).copied()

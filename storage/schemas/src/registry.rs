@@ -7,6 +7,7 @@ use crate::{RegistryState, SchemaFormat, SchemaPointer};
 use pyralog_model::{ApiError, ErrorCode, LogSettings, Schema};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Binary values can look like any number of ids. A column file names only so many that have no schema.
@@ -26,6 +27,17 @@ pub struct SchemaRegistry {
     /// The id and the message for its values without a framing.
     schema_of_log: Option<(i32, Option<Arc<str>>)>,
     used: Option<Arc<Mutex<UsedSchemas>>>,
+    rights: Option<SubjectRights>,
+}
+
+/// Says whether the user of a handle may read a subject.
+#[derive(Clone)]
+struct SubjectRights(Arc<dyn Fn(&str) -> bool + Send + Sync>);
+
+impl fmt::Debug for SubjectRights {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SubjectRights")
+    }
 }
 
 #[derive(Debug, Default)]
@@ -95,6 +107,15 @@ impl SchemaRegistry {
         SchemaRegistry { log: Some(log.into()), schema_of_log, ..self.clone() }
     }
 
+    /// A handle that decodes only with the schemas of the subjects that `may_read` accepts, and with those that they
+    /// refer to. A decoded value shows the fields of its schema, and anybody can make up a value.
+    pub fn limited_to(
+        &self,
+        may_read: impl Fn(&str) -> bool + Send + Sync + 'static,
+    ) -> SchemaRegistry {
+        SchemaRegistry { rights: Some(SubjectRights(Arc::new(may_read))), ..self.clone() }
+    }
+
     /// A handle that collects [`used`](SchemaRegistry::used), together with its clones.
     pub fn recording(&self) -> SchemaRegistry {
         SchemaRegistry { used: Some(Arc::default()), ..self.clone() }
@@ -161,7 +182,7 @@ impl SchemaRegistry {
         state.schemas_with(id).any(|it| state.schemas[it].schema.format == SchemaFormat::Protobuf)
     }
 
-    /// Fails if the schema may be in a part of the log that could not be read.
+    /// Fails if the schema may be in a part of the log that could not be read, or if the handle may not use it.
     pub(crate) fn find(&self, pointer: SchemaPointer) -> Result<SchemaLookup, ApiError> {
         let (state, last_read, revision) = {
             let shared = lock(&self.shared);
@@ -169,6 +190,12 @@ impl SchemaRegistry {
         };
         let id = state.id_of(pointer);
         let found = match (id.filter(|id| state.by_id.contains_key(id)), last_read) {
+            (Some(id), _) if !self.may_use(&state, id) => {
+                let message = format!(
+                    "decoding a value needs the right to read a subject that has its schema {pointer}; `pyralog grant --subject` adds a rule"
+                );
+                return Err(ApiError::new(ErrorCode::Forbidden, message));
+            }
             (Some(id), _) => self.writers(&state, revision, id),
             (_, None) => Ok(Arc::default()),
             (_, Some(Ok(()))) => Err("is not in the log _schemas".to_owned()),
@@ -186,6 +213,13 @@ impl SchemaRegistry {
             }
         }
         Ok(found)
+    }
+
+    fn may_use(&self, state: &RegistryState, id: i32) -> bool {
+        self.rights.as_ref().is_none_or(|SubjectRights(may_read)| {
+            let schemas = state.candidates(id, self.log.as_deref());
+            schemas.into_iter().all(|schema| state.is_readable(schema, &**may_read))
+        })
     }
 
     /// The lock is free while the schemas are parsed, because producers take it too.

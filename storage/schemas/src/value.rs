@@ -46,7 +46,8 @@ impl ValueReader {
     /// Converts a valid Avro or Protobuf value to JSON. Its record may name the schema in a header.
     ///
     /// # Errors
-    /// The value names a schema and is no JSON, and the log `_schemas` is not available.
+    /// The value names a schema and is no JSON, and the log `_schemas` is not available, or the
+    /// registry is limited to other subjects.
     pub fn read<'a>(
         &'a mut self,
         value: &'a [u8],

@@ -256,6 +256,7 @@ pub(crate) fn pyramid_child(
     let queries_arguments = QueryEngineArguments {
         queries: queries.clone(),
         shen: shen.for_all_nodes().for_scans(),
+        access: node.access.clone(),
         pharaoh: pharaoh.clone(),
         system: Arc::new(system),
         transactions: transactions.clone(),

@@ -8,8 +8,7 @@ use pyralog_directory::{
     RestoreSource, RestoreStage, ScramMechanism,
 };
 use pyralog_model::{
-    ApiError, ClusterId, ErrorCode, LogName, LogNumber, LogSettings, RegistryOwner, ResourceType,
-    SCHEMAS_LOG,
+    ApiError, ClusterId, ErrorCode, LogName, LogNumber, LogSettings, RegistryOwner, SCHEMAS_LOG,
 };
 use pyralog_shen::UploadOrder;
 use pyralog_tier::{BackupCatalog, RestorePoint, RestoreTarget};
@@ -109,7 +108,6 @@ impl Backups {
                 warnings.extend(compared.await?);
             }
         }
-        warnings.extend(lost_denial(&directory, name.as_str(), new_name.as_str()));
         if entry.settings.requires_schemas() && name != new_name {
             warnings.push(format!("the log has pyralog.schema.required, so new values need a schema of the subject {new_name}-value"));
         }
@@ -151,6 +149,9 @@ impl Backups {
             warnings.extend(self.enable_origins().await?);
         }
         let mut entry = LogEntry { name: new_name, ..entry.clone() };
+        if entry.name != name {
+            warnings.extend(keep_rules_of(&directory, &name, &mut entry)?);
+        }
         if entry.name.as_str() != SCHEMAS_LOG {
             entry.settings.set_registry_owner(RegistryOwner::Clients);
         }
@@ -241,7 +242,7 @@ impl Backups {
         let point = self.choose(source, target).await?;
         let logs = point.as_ref().map_or(&catalog.logs, |point| &point.logs);
         if self.directory().supported_level() < FeatureLevel::LONG_COMMANDS
-            && logs.iter().any(|log| needs_long_command(source, log))
+            && logs.iter().any(|log| log.settings.has_sources() || needs_long_command(source, log))
         {
             self.shen.admin().require_level(FeatureLevel::LONG_COMMANDS, "this backup").await?;
         }
@@ -299,15 +300,19 @@ fn needs_long_command(cluster: ClusterId, log: &LogEntry) -> bool {
     DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, assignment, source }).is_long()
 }
 
-/// A warning if a rule denies the old name, but not the new one.
-fn lost_denial(directory: &Directory, old: &str, new: &str) -> Option<String> {
-    let mut denials = directory.access().rules().filter(|rule| rule.deny);
-    let rule = denials
-        .find(|it| it.matches(ResourceType::Log, old) && !it.matches(ResourceType::Log, new))?;
-    Some(format!(
-        "the denials of '{old}' do not cover '{new}', such as that for {}; see `pyralog grants`",
-        rule.principal
-    ))
+/// Makes the readers of a log that gets another name need the right to read the old one. Returns a note on that.
+fn keep_rules_of(
+    directory: &Directory,
+    old: &LogName,
+    copy: &mut LogEntry,
+) -> Result<Option<String>, ApiError> {
+    let has_rules = directory.access().rules().next().is_some();
+    // A restore must also work during an upgrade. With rules, its command then names the node that prevents it.
+    if has_rules || directory.supported_level() >= FeatureLevel::LOG_SOURCES {
+        let added = copy.settings.add_sources([old.as_str()]);
+        added.map_err(|error| ApiError::new(ErrorCode::SettingInvalid, error.to_string()))?;
+    }
+    Ok(has_rules.then(|| format!("readers of '{}' also need the right to read '{old}'", copy.name)))
 }
 
 /// Returns a warning if only the first records of the log were uploaded.

@@ -138,7 +138,7 @@ impl ConsumeStream {
             reader = reader.until(end);
         }
         let mut lines = BytesMut::new();
-        let mut decoder = RecordDecoder::new(&self.context.shen, cursor.id, self.decodes).await?;
+        let mut decoder = RecordDecoder::new(&self.context, cursor.id, self.decodes).await?;
         while self.records_left > 0
             && lines.len() < LINES_BYTES_MAX
             && let Some(visible) = reader.next_record()?

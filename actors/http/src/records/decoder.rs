@@ -1,11 +1,12 @@
 //! `decode=true`: gives the values and keys that name a schema as JSON.
 
 use super::consume::consumed_record;
+use crate::context::LogContext;
 use bytes::Bytes;
 use pyralog_api::{ConsumedRecord, Decimal};
 use pyralog_model::{ApiError, PartitionId};
 use pyralog_schemas::{RegistryState, SchemaPointer, ValueReader};
-use pyralog_shen::{Shen, VisibleRecord};
+use pyralog_shen::VisibleRecord;
 use std::sync::Arc;
 
 /// It must be created after the read of its records, so that it knows their schemas.
@@ -20,16 +21,18 @@ pub struct RecordDecoder {
 impl RecordDecoder {
     /// `None` unless the request asks for it.
     pub async fn new(
-        shen: &Shen,
+        context: &LogContext,
         id: PartitionId,
         is_wanted: bool,
     ) -> Result<Option<RecordDecoder>, ApiError> {
         if !is_wanted {
             return Ok(None);
         }
+        let (shen, caller) = (&context.shen, context.caller.clone());
         // Only a value whose schema is missing gets this error.
         let _ = shen.schemas().catch_up().await;
         let (log, registry) = (shen.view().log_by_number(id.log)?, shen.schemas().known());
+        let registry = registry.limited_to(move |subject| caller.may_read_schemas(subject));
         Ok(Some(RecordDecoder {
             values: ValueReader::new(registry.for_log(log.name.as_str(), &log.settings, None)),
             state: registry.state(),

@@ -88,7 +88,7 @@ async fn merge(
 ) -> Result<Vec<ConsumedRecord>, HttpError> {
     let share = PAGE_RECORDS.min(PAGE_RECORDS.div_ceil(sources.len()) + 2);
     for some in sources.chunks_mut(READS_AT_ONCE) {
-        try_join_all(some.iter_mut().map(|source| source.fill(&context.shen, share))).await?;
+        try_join_all(some.iter_mut().map(|source| source.fill(context, share))).await?;
     }
     let mut records = Vec::new();
     while records.len() < PAGE_RECORDS {
@@ -100,7 +100,7 @@ async fn merge(
             break;
         };
         records.extend(next.take());
-        next.fill(&context.shen, PAGE_RECORDS - records.len()).await?;
+        next.fill(context, PAGE_RECORDS - records.len()).await?;
     }
     Ok(records)
 }

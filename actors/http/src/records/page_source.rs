@@ -1,10 +1,10 @@
 //! Reads the records of one partition for a page, forwards or backwards.
 
 use super::decoder::{RecordDecoder, document_of};
+use crate::context::LogContext;
 use bytes::Bytes;
 use pyralog_api::ConsumedRecord;
 use pyralog_model::{ApiError, Offset, PartitionId};
-use pyralog_shen::Shen;
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -59,18 +59,18 @@ impl PageSource {
     }
 
     /// If no record waits, reads up to `count` records.
-    pub async fn fill(&mut self, shen: &Shen, count: usize) -> Result<(), ApiError> {
+    pub async fn fill(&mut self, context: &LogContext, count: usize) -> Result<(), ApiError> {
         // Compaction and transactions leave gaps, so the width of the last `count` records must be searched.
         let mut width = count as u64;
         while self.waiting.is_empty() && !self.unread.is_empty() && count > 0 {
             if !self.is_backward {
                 self.waiting =
-                    read(shen, self.id, &mut self.unread, count, self.decodes).await?.into();
+                    read(context, self.id, &mut self.unread, count, self.decodes).await?.into();
                 continue;
             }
             let start = self.unread.end.saturating_sub(width).max(self.unread.start);
             let mut window = start..self.unread.end;
-            let found = read(shen, self.id, &mut window, count, self.decodes).await?;
+            let found = read(context, self.id, &mut window, count, self.decodes).await?;
             if window.is_empty() {
                 self.waiting = found.into_iter().rev().collect();
                 (self.unread.end, width) = (start, width.saturating_mul(2));
@@ -84,7 +84,7 @@ impl PageSource {
 
 /// Reads up to `count` records, and removes their offsets from the start of `range`.
 async fn read(
-    shen: &Shen,
+    context: &LogContext,
     id: PartitionId,
     range: &mut Range<u64>,
     count: usize,
@@ -92,10 +92,13 @@ async fn read(
 ) -> Result<Vec<ConsumedRecord>, ApiError> {
     let mut records = Vec::new();
     while records.len() < count && !range.is_empty() {
-        let reader =
-            shen.records().reader_of_committed(id, Offset(range.start), SLICE_BYTES).await?;
+        let reader = context
+            .shen
+            .records()
+            .reader_of_committed(id, Offset(range.start), SLICE_BYTES)
+            .await?;
         let mut reader = reader.until(Offset(range.end));
-        let mut decoder = RecordDecoder::new(shen, id, decodes).await?;
+        let mut decoder = RecordDecoder::new(context, id, decodes).await?;
         while records.len() < count
             && let Some(visible) = reader.next_record()?
         {

@@ -38,6 +38,12 @@ async fn server() -> TestServer {
         programs: None,
         queries: queries.clone(),
         shen,
+        access: Access::new(
+            Default::default(),
+            pharaoh.hub().clone(),
+            clock.clone(),
+            Arc::new(RealEntropy),
+        ),
         transactions,
         pharaoh,
         system: Arc::new(SystemSchema::new(system)),

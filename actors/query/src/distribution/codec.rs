@@ -15,25 +15,50 @@ use datafusion_proto::bytes::{
     physical_plan_from_bytes_with_extension_codec, physical_plan_to_bytes_with_extension_codec,
 };
 use datafusion_proto::physical_plan::{PhysicalExtensionCodec, PhysicalProtoConverterExtension};
+use pyralog_access::{Caller, StoredCaller};
 use pyralog_cluster::NodeMessage;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+
+#[derive(Serialize, Deserialize)]
+struct PortableStage {
+    caller: StoredCaller,
+    plan: Vec<u8>,
+}
 
 #[derive(Debug)]
 pub(super) struct StageCodec {
     engine: Arc<EngineContext>,
+    /// The rights of this caller limit the schemas that functions use.
+    caller: StoredCaller,
     /// It has the functions that all nodes have: none of programs or of a PostgreSQL session.
-    pub(super) context: Arc<TaskContext>,
+    context: Arc<TaskContext>,
     function_memory: Arc<FunctionMemory>,
 }
 
 impl StageCodec {
     pub(super) fn new(
         engine: &Arc<EngineContext>,
+        caller: &Caller,
         memory: Arc<dyn MemoryPool>,
         warnings: &QueryWarnings,
     ) -> Result<StageCodec> {
-        let (context, function_memory) = engine.new_task_context(memory, warnings)?;
-        Ok(StageCodec { engine: Arc::clone(engine), context, function_memory })
+        let (context, function_memory) = engine.new_task_context(caller, memory, warnings)?;
+        let (engine, caller) = (Arc::clone(engine), caller.to_stored());
+        Ok(StageCodec { engine, caller, context, function_memory })
+    }
+
+    /// The plan in a result of `encode`, and the context in which it runs.
+    pub(super) fn open(
+        stage: &[u8],
+        engine: &Arc<EngineContext>,
+        memory: Arc<dyn MemoryPool>,
+        warnings: &QueryWarnings,
+    ) -> Result<(Arc<dyn ExecutionPlan>, Arc<TaskContext>)> {
+        let PortableStage { caller, plan } = decode_message(stage)?;
+        let caller = engine.sources.access.stored_caller(&caller, "sql");
+        let codec = StageCodec::new(engine, &caller, memory, warnings)?;
+        Ok((codec.decode(&plan)?, codec.context))
     }
 
     /// Fails unless the bytes decode to the same plan. The format lacks some properties of operators.
@@ -41,10 +66,13 @@ impl StageCodec {
         let bytes = physical_plan_to_bytes_with_extension_codec(Arc::clone(stage), self)?;
         let [sent, decoded] = [stage, &self.decode(&bytes)?]
             .map(|plan| displayable(plan.as_ref()).indent(true).to_string());
-        if sent == decoded { Ok(bytes) } else { not_impl_err!("{sent} is decoded as {decoded}") }
+        if sent != decoded {
+            return not_impl_err!("{sent} is decoded as {decoded}");
+        }
+        Ok(PortableStage { caller: self.caller.clone(), plan: bytes.to_vec() }.encode().into())
     }
 
-    pub(super) fn decode(&self, bytes: &[u8]) -> Result<Arc<dyn ExecutionPlan>> {
+    fn decode(&self, bytes: &[u8]) -> Result<Arc<dyn ExecutionPlan>> {
         physical_plan_from_bytes_with_extension_codec(bytes, &self.context, self)
     }
 }

@@ -21,6 +21,7 @@ use datafusion::physical_plan::joins::{HashJoinExec, PartitionMode};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
+use pyralog_access::Caller;
 use pyralog_columns::SystemColumn;
 use std::sync::Arc;
 
@@ -28,6 +29,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(crate) struct FormStages {
     pub(crate) engine: Arc<EngineContext>,
+    pub(crate) caller: Caller,
     pub(crate) placement: Arc<TaskPlacement>,
 }
 
@@ -39,7 +41,7 @@ impl PhysicalOptimizerRule for FormStages {
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let engine = &self.engine;
         let query = engine.remote_queries.new_id(engine.sources.shen.view().node());
-        let plan = form_shuffles(engine, query, plan, true)?.data;
+        let plan = form_shuffles(engine, query, &self.caller, plan, true)?.data;
         let formed = plan.transform_down(|top| {
             if top.is::<ShuffleExec>() {
                 self.placement.note_stage();
@@ -48,7 +50,8 @@ impl PhysicalOptimizerRule for FormStages {
             let Some(scan) = scan_of_stage(&top).filter(|scan| saves_work(&top, scan)) else {
                 return Ok(Transformed::no(top));
             };
-            match StageCodec::new(engine, engine.new_memory(), &QueryWarnings::default())?.encode(&top) {
+            let warnings = QueryWarnings::default();
+            match StageCodec::new(engine, &self.caller, engine.new_memory(), &warnings)?.encode(&top) {
                 Ok(encoded) => {
                     self.placement.note_stage();
                     let stage = StageExec::new(engine, query, &top, encoded, scan.nodes());

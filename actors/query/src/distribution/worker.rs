@@ -1,4 +1,4 @@
-//! Runs the tasks of other nodes within the limits of this one. The other node has checked the rights of the user.
+//! Runs the tasks of other nodes within the limits of this one. The other node has checked the user's rights to the logs.
 
 use super::codec::StageCodec;
 use super::reports::{TaskOutput, TaskReport};
@@ -27,7 +27,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tokio::sync::mpsc;
 
 /// Raise this when the messages of tasks change, or the results of a scan or a function.
-const TASK_VERSION: u32 = 4;
+const TASK_VERSION: u32 = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct RemoteQueryId(NodeNumber, u64);
@@ -141,15 +141,12 @@ impl TaskRequest {
         if self.version != version() {
             return exec_err!("the node runs {}, not {}", version(), self.version);
         }
-        let codec = StageCodec::new(
-            engine,
-            engine.remote_queries.admit(self.query, engine)?,
-            &out.warnings,
-        )?;
+        let memory = engine.remote_queries.admit(self.query, engine)?;
         let _running = GaugeGuard::new(&engine.counters.tasks_running);
-        let plan = with_time_slices(codec.decode(&self.stage)?)?;
+        let (plan, context) = StageCodec::open(&self.stage, engine, memory, &out.warnings)?;
+        let plan = with_time_slices(plan)?;
         _ = engine.sources.shen.schemas().catch_up().await;
-        let mut batches = plan.execute(self.group, Arc::clone(&codec.context))?;
+        let mut batches = plan.execute(self.group, context)?;
         while let Some(rows) = batches.try_next().await? {
             if rows.num_rows() > 0 {
                 out.send(TaskOutput::Rows(rows)).await?;

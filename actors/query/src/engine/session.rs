@@ -22,6 +22,7 @@ use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::{DiskManager, SessionState, SessionStateBuilder, TaskContext};
 use datafusion::prelude::SessionConfig;
 use pyralog_access::Caller;
+use pyralog_columns::SchemaRegistry;
 use pyralog_model::{Operation, ResourceType};
 use std::sync::Arc;
 
@@ -63,7 +64,7 @@ impl EngineContext {
         ));
         let builder = match spill_files {
             Some(files) => self.spilling_session(files)?,
-            None => self.with_stages(self.session_in(environment(self.new_memory())?)),
+            None => self.with_stages(self.session_in(environment(self.new_memory())?), caller),
         };
         let mut session = builder
             .with_optimizer_rules(logical_rules(client))
@@ -74,7 +75,7 @@ impl EngineContext {
         // The system tables find the caller there.
         session.config_mut().set_extension(Arc::new(caller.clone()));
         session.config_mut().set_extension(Arc::new(client.deadline));
-        functions::collect_warnings(&mut session, &snapshot.registry, warnings);
+        functions::collect_warnings(&mut session, &self.schemas_for(caller), warnings);
         if connection.is_some() {
             let names = &mut session.config_mut().options_mut().catalog;
             (names.information_schema, names.default_schema) = (false, postgres::PUBLIC.to_owned());
@@ -96,15 +97,26 @@ impl EngineContext {
     /// The context for a task of another node's query.
     pub(crate) fn new_task_context(
         &self,
+        caller: &Caller,
         memory: Arc<dyn MemoryPool>,
         warnings: &QueryWarnings,
     ) -> Result<(Arc<TaskContext>, Arc<FunctionMemory>)> {
         let mut session = self.session_in(environment(memory)?).build();
-        functions::collect_warnings(&mut session, &self.sources.shen.schemas().known(), warnings);
+        functions::collect_warnings(&mut session, &self.schemas_for(caller), warnings);
         session.config_mut().set_extension(Arc::new(Deadline::after(self.settings.time_max, None)));
         let function_memory = functions::guard(&mut session);
         function_memory.finish_planning();
         Ok((session.task_ctx(), function_memory))
+    }
+
+    /// The schemas with which functions decode their arguments.
+    fn schemas_for(&self, caller: &Caller) -> SchemaRegistry {
+        let caller = caller.clone();
+        self.sources
+            .shen
+            .schemas()
+            .known()
+            .limited_to(move |subject| caller.may_read_schemas(subject))
     }
 
     fn query_memory(&self) -> QueryMemory {
@@ -124,12 +136,17 @@ impl EngineContext {
         Ok(builder)
     }
 
-    fn with_stages(self: &Arc<Self>, mut builder: SessionStateBuilder) -> SessionStateBuilder {
+    fn with_stages(
+        self: &Arc<Self>,
+        mut builder: SessionStateBuilder,
+        caller: &Caller,
+    ) -> SessionStateBuilder {
         let Some(records_min) = self.settings.distribution_records_min else { return builder };
         let placement = Arc::new(TaskPlacement::new(records_min));
         builder.config().get_or_insert_default().set_extension(Arc::clone(&placement));
         builder.with_physical_optimizer_rule(Arc::new(FormStages {
             engine: Arc::clone(self),
+            caller: caller.clone(),
             placement,
         }))
     }

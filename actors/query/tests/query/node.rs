@@ -2,6 +2,7 @@
 
 use crate::faulty_tables::FaultySchema;
 use bytes::Bytes;
+use pyralog_access::Access;
 use pyralog_behaviour::SupervisionTree;
 use pyralog_env::{RealClock, RealDisk, RealEntropy};
 use pyralog_groups::{GroupSettings, Groups, Transactions};
@@ -117,7 +118,9 @@ impl Node {
             entropy: Arc::new(RealEntropy),
             settings: files,
         });
+        let (hub, clock) = (shen.view().pharaoh().hub().clone(), Arc::new(RealClock::new()));
         let arguments = QueryEngineArguments {
+            access: Access::new(Default::default(), hub, clock, Arc::new(RealEntropy)),
             column_files: Some(Arc::clone(&column_files)),
             transactions: Transactions::new(&groups, &shen),
             queries: queries.clone(),

@@ -83,6 +83,7 @@ impl LetterRound {
     async fn write(&self, mut dying: &[DyingRecord]) -> Result<Vec<LetterResult>, ApiError> {
         self.author.check(Operation::Read, ResourceType::Log, &self.source)?;
         let target = self.shares.prepare_dead_log(&self.author, &self.target).await?;
+        self.shares.shen.admin().add_source(self.target.as_str(), &self.source).await?;
         let (mut batch, mut results) = (BatchBuilder::new(), Vec::new());
         for _ in 0..READS_MAX {
             let Some(first) = dying.first().filter(|_| batch.bytes() < BATCH_BYTES) else { break };

@@ -3,10 +3,15 @@
 use super::Administration;
 use super::logs::{MinimumOrigin, apply_on_trial};
 use futures::future::BoxFuture;
-use pyralog_directory::{Directory, DirectoryCommand};
+use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel};
 use pyralog_model::{
     ApiError, ErrorCode, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS, RegistryOwner, Schema,
+    SettingError,
 };
+use std::time::Duration;
+
+/// A change of rights reaches all nodes and their open connections within this time.
+const RULES_DELAY: Duration = Duration::from_secs(1);
 
 /// A key and its new value. `None` restores the node's default.
 type Change = (String, Option<String>);
@@ -34,7 +39,7 @@ impl Administration {
     }
 
     /// Like `alter_settings`, but all other settings get the node's defaults. Only the durability
-    /// stays, because it cannot change.
+    /// and the sources stay, because users cannot change them.
     pub fn replace_settings(
         &self,
         number: LogNumber,
@@ -43,8 +48,11 @@ impl Administration {
     ) -> BoxFuture<'_, Result<LogSettings, ApiError>> {
         Box::pin(async move {
             let _one_at_a_time = self.altering.lock().await;
-            let durability = self.changeable(number)?.settings.durability;
-            let defaults = LogSettings { durability, ..self.view.settings.log_settings.clone() };
+            let log = self.changeable(number)?;
+            let durability = log.settings.durability;
+            let mut defaults =
+                LogSettings { durability, ..self.view.settings.log_settings.clone() };
+            defaults.add_sources(log.settings.sources()).map_err(invalid_setting)?;
             self.change_settings(number, defaults, &changes, validate_only).await
         })
     }
@@ -56,6 +64,52 @@ impl Administration {
         let mut settings = log.settings.clone();
         settings.set_first_shards(settings.first_shards().unwrap_or(log.partitions));
         self.propose(DirectoryCommand::AlterLog { number, settings }).await.map(drop)
+    }
+
+    /// Makes the readers of a log need the right to read `source`. Call it before records of `source` are copied
+    /// there. It does nothing while a node of an earlier release is in the cluster.
+    ///
+    /// # Errors
+    /// `setting-invalid` if the log has too many sources; the Obelisks cannot be reached.
+    pub fn add_source<'a>(
+        &'a self,
+        name: &'a str,
+        source: &'a str,
+    ) -> BoxFuture<'a, Result<(), ApiError>> {
+        Box::pin(async move {
+            let change = || self.change_for_source(name, source);
+            if change()?.is_none() {
+                return Ok(());
+            }
+            let one_at_a_time = self.altering.lock().await;
+            if let Some(command) = change()? {
+                self.propose(command).await?;
+            }
+            drop(one_at_a_time);
+            if self.view.hub.directory().access().is_used() {
+                tokio::time::sleep(RULES_DELAY).await;
+            }
+            Ok(())
+        })
+    }
+
+    /// `None` if the log needs no change. It also stores the sources of `source`, which may be deleted first.
+    fn change_for_source(
+        &self,
+        name: &str,
+        source: &str,
+    ) -> Result<Option<DirectoryCommand>, ApiError> {
+        let directory = self.view.hub.directory();
+        let log = self.view.log(name).ok_or_else(|| ApiError::unavailable("the log for copies"))?;
+        let mut added = directory.sources_of(source);
+        added.insert(source);
+        // The name `LOG.dead` shows its source.
+        added.retain(|other| *other != name && name.strip_suffix(".dead") != Some(*other));
+        let (number, mut settings) = (log.number, log.settings.clone());
+        settings.add_sources(added).map_err(invalid_setting)?;
+        let is_needed =
+            settings != log.settings && directory.supported_level() >= FeatureLevel::LOG_SOURCES;
+        Ok(is_needed.then_some(DirectoryCommand::AlterLog { number, settings }))
     }
 
     /// Stores who writes to the log `_schemas`. Pyralog's registry keeps all records, and others need compaction.
@@ -96,7 +150,7 @@ impl Administration {
                 Some(value) => settings.set(key, value),
                 None => settings.reset(key, defaults),
             };
-            changed.map_err(|error| ApiError::new(ErrorCode::SettingInvalid, error.to_string()))?;
+            changed.map_err(invalid_setting)?;
         }
         let log = self.view.log_by_number(number)?;
         check_iceberg_schema(&settings, log.schema.as_ref())?;
@@ -122,6 +176,10 @@ impl Administration {
         }
         Ok(settings)
     }
+}
+
+fn invalid_setting(error: SettingError) -> ApiError {
+    ApiError::new(ErrorCode::SettingInvalid, error.to_string())
 }
 
 /// The other settings of internal logs are part of their formats.

@@ -1,5 +1,9 @@
 //! Writes the subject of a certificate in Java's form of RFC 2253, which the rules of Kafka use.
 
+mod other_forms;
+
+pub use other_forms::subjects_meant_by;
+
 use super::elements;
 
 /// The encoded object identifiers that have a keyword.
@@ -78,7 +82,9 @@ pub fn is_misspelled_subject(name: &str) -> bool {
             || it.starts_with(|first: char| first.is_ascii_digit())
     };
     !name.starts_with("oidc:")
-        && (name.contains("/CN=") || types().any(|it| it.trim().eq_ignore_ascii_case("CN")))
+        && (name.contains("/CN=")
+            || name.starts_with("subject=")
+            || types().any(|it| it.trim().eq_ignore_ascii_case("CN")))
         && (!types().all(is_valid) || attributes().any(lacks_escape))
 }
 

@@ -16,7 +16,9 @@ impl LogSettings {
     /// Names a setting with an effect that feature level 1 lacks, apart from
     /// `min.insync.replicas=1`.
     pub fn later_feature(&self) -> Option<&'static str> {
-        if self.has_schema_setting() {
+        if self.has_sources() {
+            Some("a log with the rules of another one")
+        } else if self.has_schema_setting() {
             Some("a setting of the schema registry")
         } else if self.has_iceberg_setting() {
             Some("pyralog.iceberg")

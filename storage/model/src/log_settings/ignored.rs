@@ -2,6 +2,7 @@
 //! such a setting is rejected or not returned. So values are validated, stored and returned.
 //! The table also has the settings that `tiering` reads, because earlier releases stored them this way.
 
+use super::sources::{SOURCES, SOURCES_BYTES_MAX};
 use super::{LogSettings, parse_boolean};
 use crate::Durability;
 
@@ -104,6 +105,7 @@ pub(super) fn is_boolean(key: &str) -> bool {
 pub(super) fn value_bytes_max(key: &str) -> usize {
     match kind_of(key) {
         Some(ValueKind::Replicas) => REPLICAS_BYTES_MAX,
+        _ if key == SOURCES => SOURCES_BYTES_MAX,
         _ => VALUE_BYTES_MAX,
     }
 }

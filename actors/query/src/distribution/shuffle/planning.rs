@@ -29,6 +29,7 @@ use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, Partitioning};
+use pyralog_access::Caller;
 use pyralog_model::NodeNumber;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -52,6 +53,7 @@ pub(super) struct ShuffleStage {
 pub(in crate::distribution) fn form_shuffles(
     engine: &Arc<EngineContext>,
     query: RemoteQueryId,
+    caller: &Caller,
     plan: Plan,
     may_repartition: bool,
 ) -> Result<Transformed<Plan>> {
@@ -61,7 +63,7 @@ pub(in crate::distribution) fn form_shuffles(
     if plan.is::<SortPreservingMergeExec>()
         || (may_repartition && partitions(&plan) > 1 && !plan.is::<RepartitionExec>())
     {
-        match shuffled(engine, query, &plan) {
+        match shuffled(engine, query, caller, &plan) {
             Ok(shuffle) => return Ok(Transformed::yes(shuffle)),
             Err(error) => tracing::debug!(%error, operator = plan.name(), "no shuffle ends here"),
         }
@@ -70,7 +72,7 @@ pub(in crate::distribution) fn form_shuffles(
         || (plan.is::<RepartitionExec>() && plan.output_ordering().is_none())
         || plan.is::<AnalyzeExec>()
         || (accepts_any_partitioning(&plan) && may_repartition);
-    plan.map_children(|child| form_shuffles(engine, query, child, may_repartition_input))
+    plan.map_children(|child| form_shuffles(engine, query, caller, child, may_repartition_input))
 }
 
 /// True for a join of a large scan that independent tasks cannot compute.
@@ -86,11 +88,16 @@ fn other_nodes(plan: &Plan) -> BTreeSet<NodeNumber> {
 }
 
 /// The result has as many partitions as `plan`.
-fn shuffled(engine: &Arc<EngineContext>, query: RemoteQueryId, plan: &Plan) -> Result<Plan> {
+fn shuffled(
+    engine: &Arc<EngineContext>,
+    query: RemoteQueryId,
+    caller: &Caller,
+    plan: &Plan,
+) -> Result<Plan> {
     let this_node = engine.sources.shen.view().node();
     let nodes: Vec<_> = [this_node].into_iter().chain(other_nodes(plan)).collect();
     let planner = StagePlanner {
-        codec: StageCodec::new(engine, engine.new_memory(), &QueryWarnings::default())?,
+        codec: StageCodec::new(engine, caller, engine.new_memory(), &QueryWarnings::default())?,
         nodes: nodes.len(),
         partitions: engine.settings.threads().min(OUTPUTS_MAX.div_ceil(nodes.len())),
     };

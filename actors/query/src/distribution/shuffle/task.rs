@@ -73,11 +73,12 @@ impl ShuffleTask {
         inputs: &[Arc<dyn ExecutionPlan>],
     ) -> Result<ShuffleTask> {
         let (engine, reports) = (Arc::clone(&session.engine), Arc::new(InputReports::of(inputs)));
-        let codec = StageCodec::new(&engine, Arc::clone(&session.memory), &reports.warnings)?;
+        let (plan, context) =
+            StageCodec::open(&stage.plan, &engine, Arc::clone(&session.memory), &reports.warnings)?;
         let (task_index, task_count) = (session.position, session.nodes.len());
         let reader = (task_index > 0).then(|| session.nodes[task_index]);
         let mut inputs = inputs.iter().cloned();
-        let plan = codec.decode(&stage.plan)?.transform_up(|part| {
+        let plan = plan.transform_up(|part| {
             Ok(Transformed::yes(match part.downcast_ref::<PartitionScanExec>() {
                 Some(scan) => Arc::new(scan.with_groups_of(reader)),
                 None if part.is::<EmptyExec>() => {
@@ -89,7 +90,7 @@ impl ShuffleTask {
         let plan = with_time_slices(plan?.data)?;
         let place = Arc::new(DistributedTaskContext { task_index, task_count });
         let context =
-            session.context(&codec.context, Arc::clone(&reports), |it| it.with_extension(place));
+            session.context(&context, Arc::clone(&reports), |it| it.with_extension(place));
         let all_rows = || collect(Arc::clone(&plan), Arc::clone(&context)).map_err(Arc::new);
         let broadcast = stage.is_broadcast.then(|| all_rows().boxed().shared());
         let outputs = if stage.is_broadcast {

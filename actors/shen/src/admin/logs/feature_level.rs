@@ -2,7 +2,7 @@
 
 use super::Administration;
 use futures::future::BoxFuture;
-use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel, PropertyChange};
+use pyralog_directory::{BackupCommand, Directory, DirectoryCommand, FeatureLevel, PropertyChange};
 use pyralog_model::{ApiError, ErrorCode, LogNumber, LogSettings, Schema};
 
 /// The origin of a log's `min.insync.replicas` setting.
@@ -155,6 +155,11 @@ fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
     let feature = match command {
         _ if command.is_long() => "a schema or another change of more than 64 KiB",
         DirectoryCommand::CancelMoves { .. } => "cancelling a move",
+        DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. })
+            if entry.settings.has_sources() =>
+        {
+            "a log with the rules of another one"
+        }
         DirectoryCommand::Backup(_) => "the bucket",
         DirectoryCommand::Mirror(_) => "a mirror",
         DirectoryCommand::Access(_) if command.required_level() > FeatureLevel::ACCESS => {

@@ -12,6 +12,8 @@ pub struct SecuritySettings {
     pub insecure: bool,
     /// Demands logins on loopback too.
     pub secure: bool,
+    /// `pyralog dev` runs the node. On loopback, it stays open although its cluster has rules.
+    pub is_dev: bool,
     pub tls_names: Vec<String>,
     pub tls_cert_file: Option<PathBuf>,
     pub tls_key_file: Option<PathBuf>,
@@ -29,6 +31,7 @@ impl SecuritySettings {
         SecuritySettings {
             insecure: keys.switch("insecure"),
             secure: keys.switch("secure"),
+            is_dev: false,
             tls_names: keys.list("tls_names"),
             tls_cert_file: keys.path("tls_cert_file"),
             tls_key_file: keys.path("tls_key_file"),
