@@ -4,10 +4,12 @@ mod group;
 mod jobs;
 
 mod commands;
+mod defaults;
 mod epochs;
 mod faults;
 mod kinds_of_logs;
 mod memory;
+mod outages;
 mod restores;
 mod rights;
 mod rollbacks;

@@ -41,14 +41,13 @@ fn failed_jobs_back_off_die_and_return() {
         assert_eq!(values(letters[1]["headers"].items()), expected);
 
         other.work("release", 3);
-        assert_warning(&cluster, "share group 'other' has dropped failed records: 3");
+        assert_warning(&cluster, "share group 'other' has dead records without dead letters: 3");
         cluster.restart();
         assert!(cluster.run(&["group", "retry", "g"]).contains("again: 2"));
         assert_eq!(attempts(&group.work("accept", 2)), [("b", 1), ("c", 1)]);
         assert!(cluster.run(&["group", "retry", "g"]).contains("again: 0"));
         assert!(other.take().is_empty());
-        let dropped = r#"pyralog_share_dropped_total{group="other",log="jobs"}"#;
-        assert_eq!(cluster.metric(dropped), 3.0);
+        assert_eq!(cluster.metric(r#"pyralog_share_dead{group="other",log="jobs"}"#), 3.0);
     });
 }
 

@@ -29,7 +29,8 @@ fn only_committed_jobs_are_offered() {
         assert!(group.take().is_empty());
 
         // A record of an open transaction waits again after a change of the isolation.
-        let group = Group::named(&cluster, "open", "jobs").create(&["--from=latest", "--log=jobs"]);
+        let flags = ["--from=latest", "--log=jobs", "--backoff=0"];
+        let group = Group::named(&cluster, "open", "jobs").create(&flags);
         cluster.run(&["group", "alter", "open", "--set=share.isolation.level=read_uncommitted"]);
         producer.send_values("jobs", 0, ["open"]).unwrap();
         group.work("release", 1);
@@ -59,6 +60,7 @@ fn deleted_and_compacted_jobs_expire() {
             ("min.cleanable.dirty.ratio", "0"),
         ]);
         let (group, mut producer) = (Group::named(&cluster, "g", "states"), cluster.producer());
+        cluster.run(&["group", "alter", "g", "--backoff=0"]);
         producer.send("states", 0, &[record("k", "old")]).unwrap();
         group.work("release", 1);
         wait_until("the compaction", || {

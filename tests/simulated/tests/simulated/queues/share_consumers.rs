@@ -119,7 +119,8 @@ fn share_consumers_and_workers_over_http_share_a_queue() {
         let cluster = Cluster::plan().start();
         cluster.log("jobs").create(&[]);
         cluster.produce("jobs", ["a", "b", "c", "d"]);
-        let group = Group::of(&cluster).create(&["--lock=1h", "--dead-letters=dead"]);
+        let group =
+            Group::of(&cluster).create(&["--lock=1h", "--backoff=0", "--dead-letters=dead"]);
         let members = || cluster.get(&group.path())["member_count"].number();
         let [mut first, mut second] =
             ["first", "second"].map(|member| ShareConsumer::join(&cluster, member));
@@ -143,5 +144,29 @@ fn share_consumers_and_workers_over_http_share_a_queue() {
         cluster.kill("pyramid-1");
         cluster.start("pyramid-1");
         assert!(group.take().is_empty());
+    });
+}
+
+#[test]
+fn a_slow_consumer_gets_only_the_jobs_that_it_can_finish() {
+    const JOBS: usize = 60;
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        cluster.log("jobs").create(&[]);
+        cluster.produce("jobs", ["job"; JOBS]);
+        Group::of(&cluster).create(&["--lock=2s"]);
+        let (mut consumer, mut done) = (ShareConsumer::join(&cluster, "slow"), 0);
+        while done < JOBS {
+            let jobs = consumer.fetch(500);
+            advance(200 * MILLISECOND * jobs.len() as u32);
+            assert_eq!(consumer.acknowledge(done as i64, &vec![ACCEPT; jobs.len()]), code::NONE);
+            done += jobs.len();
+        }
+
+        // A quick consumer soon gets all that it asks for.
+        cluster.produce("jobs", ["job"; 600]);
+        let first = consumer.fetch(500).len();
+        assert_eq!(consumer.acknowledge(done as i64, &vec![ACCEPT; first]), code::NONE);
+        assert_eq!(consumer.fetch(500).len(), 500);
     });
 }
