@@ -185,6 +185,9 @@ pub struct ResetPartition {
     pub before: Option<i64>,
     /// The committed offset after the reset.
     pub after: u64,
+    /// What a share group loses. Absent for a consumer group, and if the partition needs a reset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discarded: Option<crate::DiscardedRecords>,
 }
 
 #[cfg(test)]

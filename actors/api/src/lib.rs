@@ -100,9 +100,9 @@ pub use shards::{
     ActorShards, LostShard, RecoverShardsRequest, RecoverShardsResponse, SplitShardsRequest,
 };
 pub use share::{
-    AlterShareGroupRequest, CreateShareGroupRequest, LockedRecord, ReceiptsRequest,
-    ReceiptsResponse, RetryResponse, ShareGroupDetails, ShareMember, SharePartition, TakeRequest,
-    TakeResponse,
+    AlterShareGroupRequest, CreateShareGroupRequest, DiscardedRecords, LockedRecord,
+    ReceiptsRequest, ReceiptsResponse, RetryResponse, ShareGroupDetails, ShareMember,
+    SharePartition, TakeRequest, TakeResponse,
 };
 pub use sql::{SqlColumn, SqlFormat, SqlLine, SqlRequest, SqlSummary};
 pub use status::{LaneLease, ObeliskEndpointStatus, StatusResponse};

@@ -71,13 +71,13 @@ pub struct SharePartition {
     pub locked: u64,
     /// The records that wait for their time.
     pub delayed: u64,
-    /// The records whose dead letters are not written yet.
+    /// The records that wait for their dead letters, or for room among the dead records.
     pub dying: u64,
     /// The dead records that a retry would offer again.
     pub dead: u64,
     /// All dead letters so far.
     pub dead_letters: u64,
-    /// The records that have failed without a log for dead letters.
+    /// The dead records that the log has removed, while the group had no log for dead letters.
     pub dropped: u64,
     /// The unfinished offsets that the log has removed.
     pub expired: u64,
@@ -87,13 +87,24 @@ pub struct SharePartition {
     pub problem: Option<String>,
 }
 
+/// The records that a share group will never offer after a reset or its deletion, although no worker has accepted them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiscardedRecords {
+    /// The offsets that are due or unread, with or without a lock.
+    pub waiting: u64,
+    /// The records that wait for their time.
+    pub delayed: u64,
+    /// The dead and the dying records.
+    pub dead: u64,
+}
+
 /// `PUT /v1/groups/{name}`: creates a share group.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct CreateShareGroupRequest {
     /// Its settings.
     pub settings: BTreeMap<String, String>,
-    /// The logs in which it begins now. In other logs it begins when a worker first asks.
+    /// The logs in which it stores its start now. In other logs it does so when a worker first asks.
     pub logs: Vec<String>,
 }
 

@@ -5,6 +5,7 @@ mod forwarding;
 mod log_rights;
 mod reset;
 pub mod shares;
+mod take_response;
 
 pub use forwarding::{forward, forward_to_coordinator, peer_handler, relayed};
 pub use log_rights::{check_log_of_reset, hide_logs};

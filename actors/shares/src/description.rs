@@ -1,16 +1,18 @@
 //! Describes share groups, from their stored states, the ends of their logs, and their running queues.
 
+use crate::admin::ShareStart;
 use crate::continuity::{EVICTED, may_have_gone_back};
 use crate::leaders::{LeaderReply, LeaderRequest};
 use crate::partition::{LiveQueue, QueueKey};
+use crate::settings::DEAD_LOG_KEY;
 use crate::shard::requests::{
     GroupReport, GroupRequest, QueueReport, QueueRequest, ShardReply, ShardRequest,
 };
 use crate::shares::{Shares, unexpected_reply};
 use futures::{StreamExt, TryStreamExt, stream};
-use pyralog_api::{ShareGroupDetails, SharePartition};
+use pyralog_api::{DiscardedRecords, ShareGroupDetails, SharePartition};
 use pyralog_model::{ApiError, Offset, PartitionId};
-use pyralog_shen::Watermarks;
+use pyralog_shen::{LogMetadata, Watermarks};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -94,7 +96,14 @@ impl Shares {
             });
             if dropped > 0 {
                 warnings.push(format!(
-                    "share group '{name}' has dropped failed records: {dropped}; keep the next ones with `pyralog group alter NAME --dead-letters LOG`"
+                    "share group '{name}' has lost failed records that had no dead letters: {dropped}; keep the next ones with `pyralog group alter NAME --dead-letters LOG`"
+                ));
+            }
+            let dead: u64 = queues.iter().map(|it| it.shown.dead).sum();
+            let dead_log = report.stored.settings.get(DEAD_LOG_KEY);
+            if dead > 0 && dead_log.is_none_or(|log| log.trim().is_empty()) {
+                warnings.push(format!(
+                    "share group '{name}' has dead records without dead letters: {dead}; `pyralog group retry NAME` offers them again while their logs have them"
                 ));
             }
             if expired > 0 {
@@ -231,6 +240,16 @@ impl Shares {
         stored: &mut QueueReport,
     ) -> Result<(), ApiError> {
         let end = self.unchanged_end(key.id, stored.log_number, stored.epoch, &stored.gaps).await?;
+        self.omit_from(&key.group, stored, end).await
+    }
+
+    /// Removes the offsets from `end` on from a report.
+    async fn omit_from(
+        &self,
+        group: &str,
+        stored: &mut QueueReport,
+        end: u64,
+    ) -> Result<(), ApiError> {
         if end < stored.next {
             let request = QueueRequest::Report { generation: stored.generation, end };
             let request = GroupRequest::Queue {
@@ -238,12 +257,42 @@ impl Shares {
                 partition: stored.partition,
                 request,
             };
-            let ShardReply::Report(lowered) = self.ask_group(&key.group, request).await? else {
+            let ShardReply::Report(lowered) = self.ask_group(group, request).await? else {
                 return Err(unexpected_reply());
             };
             *stored = lowered;
         }
         Ok(())
+    }
+
+    /// Counts the records that are not accepted before each start.
+    pub(crate) async fn records_before(
+        &self,
+        group: &str,
+        log: &LogMetadata,
+        starts: &[ShareStart],
+    ) -> Result<Vec<Option<DiscardedRecords>>, ApiError> {
+        let mut queues = BTreeMap::<_, Vec<_>>::new();
+        let report = self.existing(group, true).await?;
+        for queue in report.queues.into_iter().filter(|it| it.log == log.name.as_str()) {
+            let number = queue.log_number;
+            queues.entry(queue.partition).or_default().push((queue, number));
+        }
+        let ids =
+            Vec::from_iter(starts.iter().map(|it| PartitionId::new(log.number.0, it.partition)));
+        let (ends, mut counts) = (self.all_nodes.records().offsets(&ids).await, Vec::new());
+        for ((start, id), ends) in starts.iter().zip(ids).zip(ends) {
+            let own = self.continued_queue(id, queues.remove(&start.partition).unwrap_or_default());
+            let mut stored = own.unwrap_or_default();
+            self.omit_from(group, &mut stored, start.offset).await?;
+            let unread = start.offset.saturating_sub(stored.next.max(ends?.log_start.0));
+            counts.push((!stored.is_evicted).then_some(DiscardedRecords {
+                waiting: stored.due + unread,
+                delayed: stored.delayed,
+                dead: stored.dead + stored.dying,
+            }));
+        }
+        Ok(counts)
     }
 
     /// One node that is down must not hide the partitions of the others.

@@ -201,13 +201,9 @@ impl Shares {
                     ))
                 };
                 let running = self.queues.find_all(|key| groups.binary_search(&key.group).is_ok());
-                return Ok(LeaderReply::Observed(
-                    join_all(running.into_iter().map(observe))
-                        .await
-                        .into_iter()
-                        .flatten()
-                        .collect(),
-                ));
+                let observed = join_all(running.into_iter().map(observe)).await;
+                let all = observed.into_iter().flatten().chain(self.observe_refused());
+                return Ok(LeaderReply::Observed(all.collect()));
             }
         }
         Ok(LeaderReply::Done)

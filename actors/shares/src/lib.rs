@@ -28,8 +28,10 @@ mod continuity;
 mod leaders;
 mod mailboxes;
 mod memory;
+mod pace;
 
 pub use admin::{SettingChanges, ShareStart};
+pub use memory::ResponseShare;
 pub use queue::{Acknowledgement, LockOutcome};
 pub use receipts::{FailedReceipts, ReceiptBatch};
 pub use session::ShareSession;

@@ -37,6 +37,8 @@ use waiters::Waiters;
 
 /// The actor ends after this time without a worker or a lock.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+/// The same, while the node runs nearly all the queues that it may. A waiting worker asks more often than this.
+const CROWDED_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a failed load, read, write or letter.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// The wall clock and the log start can change without an event.
@@ -116,9 +118,9 @@ pub(crate) async fn run(
         let serve = async {
             loop {
                 vitals.set_state("loading");
-                match async { RunningQueue::load(shares, key).await?.serve(mailbox, vitals).await }
-                    .await
-                {
+                // The box frees the memory of the load when it has ended.
+                let load = Box::pin(RunningQueue::load(shares, key));
+                match async { load.await?.serve(mailbox, vitals).await }.await {
                     Err(error) if error.code == ErrorCode::Fenced => {
                         vitals.set_last_error(&error.message)
                     }
@@ -185,10 +187,7 @@ impl RunningQueue {
                 vitals.handled();
             }
             self.start_work(now);
-            if self.used_at.elapsed() > IDLE_TIMEOUT
-                && self.queue.locked() + self.queue.dying() == 0
-                && self.events.is_empty()
-            {
+            if self.is_idle() {
                 return Ok(());
             }
             let waits_for_records = !self.waiters.is_empty() && !self.may_have_records();
@@ -208,6 +207,13 @@ impl RunningQueue {
         }
     }
 
+    fn is_idle(&self) -> bool {
+        let unused = self.used_at.elapsed();
+        (unused > IDLE_TIMEOUT || unused > CROWDED_IDLE_TIMEOUT && self.shares.is_crowded())
+            && self.queue.locked() + self.queue.dying() == 0
+            && self.events.is_empty()
+    }
+
     /// Follows the clock and the log.
     fn update(&mut self) -> Result<QueueTime, ApiError> {
         let now = self.shares.now();
@@ -215,8 +221,11 @@ impl RunningQueue {
         if is_epoch_gap(self.loaded_epoch, self.watermarks.epoch) {
             return Err(ApiError::new(ErrorCode::Fenced, "the partition may have lost records"));
         }
+        let share = self.memory.set(self.queue.bytes());
         self.queue.is_memory_full =
-            self.memory.set(self.queue.bytes()).or(self.writes.is_shard_full);
+            share.is_exceeded_by(self.queue.parked_bytes()).or(self.writes.is_shard_full);
+        let deleting = self.cleanup().filter(|cleanup| cleanup.policy.deletes());
+        self.queue.retention_ms = deleting.and_then(|cleanup| cleanup.retention_ms);
         self.queue.advance(now);
         self.queue.remove_before(now, self.watermarks.log_start.0);
         Ok(now)
@@ -279,32 +288,49 @@ impl RunningQueue {
             .fold(of_queue, Instant::min)
     }
 
+    /// The worst problem.
     fn problem(&self, now: QueueTime) -> Option<String> {
-        let failed = |what: &str, activity: &Activity| {
-            activity.error().map(|error| format!("{what}: {error}"))
-        };
-        let paused = self.queue.is_paused().then(|| {
-            let limit = if self.queue.is_memory_full.unfinished {
-                "share_memory is full"
-            } else {
-                "that is the limit"
-            };
-            format!(
-                "no new record is read, because {} records are delayed, and {limit}",
-                self.queue.delayed()
-            )
-        });
         let is_clock_in_doubt =
             now.wall.latest.0 - now.wall.earliest.0 > 60_000 && self.queue.delayed() > 0;
-        (failed("the state cannot be stored", &self.writes.activity))
-            .or_else(|| failed("the records cannot be read", &self.takes.reading))
-            .or_else(|| failed("the dead letters cannot be written", &self.letters))
-            .or(paused)
+        let expired_locks = self.queue.expired_locks(now);
+        (self.writes.activity.problem("the state cannot be stored"))
+            .or_else(|| self.takes.reading.problem("the records cannot be read"))
+            .or_else(|| self.dying_problem())
+            .or_else(|| self.pause_problem())
             .or_else(|| {
                 is_clock_in_doubt.then(|| {
                     "delayed records can be late, because the node doubts its clock".to_owned()
                 })
             })
+            .or_else(|| {
+                (expired_locks > 0).then(|| {
+                    format!(
+                        "locks have expired lately: {expired_locks}; their jobs run again, so let slow \
+                         workers take fewer records, renew their locks, or get a longer --lock"
+                    )
+                })
+            })
+    }
+
+    fn dying_problem(&self) -> Option<String> {
+        let lacks_room = self.queue.settings.dead_log.is_none()
+            && self.queue.dying() > 0
+            && !self.queue.has_room_for_dead();
+        let no_room = "there is no room for further dead records; run `pyralog group retry NAME`, or \
+                       `pyralog group alter NAME --dead-letters LOG`";
+        (self.letters.problem("the dead letters cannot be written"))
+            .or_else(|| lacks_room.then(|| no_room.to_owned()))
+    }
+
+    fn pause_problem(&self) -> Option<String> {
+        let limit = match self.queue.is_memory_full.unfinished {
+            true => "they fill this queue's part of share_memory",
+            false => "that is the limit",
+        };
+        let delayed = self.queue.delayed();
+        self.queue.is_paused().then(|| {
+            format!("no new record is read, because {delayed} records are delayed, and {limit}")
+        })
     }
 }
 
@@ -315,6 +341,10 @@ impl Activity {
 
     fn error(&self) -> Option<&ApiError> {
         self.failure.as_ref().map(|(error, _)| error)
+    }
+
+    fn problem(&self, what: &str) -> Option<String> {
+        self.error().map(|error| format!("{what}: {error}"))
     }
 
     fn finish<T>(&mut self, result: Result<T, ApiError>) -> Option<T> {

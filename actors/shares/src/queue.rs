@@ -11,10 +11,12 @@
 //! ```
 //!
 //! Each offset has its own state, so the borders of batches do not matter. Available, locked and dying records are
-//! *active*, and only these count against the limit of locks.
+//! *active*, and only these count against the limit of locks. Without a log for letters, a record is dying only while
+//! there is no room for further dead ones.
 
 mod acknowledgements;
 mod delays;
+mod failures;
 mod persistence;
 pub(crate) mod schedule;
 pub(crate) mod stored;
@@ -26,6 +28,7 @@ pub use acknowledgements::{Acknowledgement, LockOutcome};
 use crate::memory::PerBudget;
 use crate::settings::ShareSettings;
 use delays::Delays;
+use failures::{AttemptFailure, Suspicion};
 use pyralog_bugs::ClusterBug;
 use pyralog_shen::RetentionTime;
 use schedule::Schedule;
@@ -37,6 +40,10 @@ use stored::{DeathCause, EpochGap, Parked, QueueCounts};
 
 /// The most delayed records, and the most dead ones that `retry` can offer again.
 pub(crate) const PARKED_MAX: usize = 1_000_000;
+/// A queue has room for this many delayed records and as many dead ones, however full the memory is.
+const PARKED_MIN: usize = 256;
+/// Expired locks are counted until none has expired for this long.
+const EXPIRED_LOCKS_MS: i64 = 300_000;
 /// Reading waits for the write of this many changes of parked records.
 const UNSAVED_MAX: usize = 50_000;
 /// The approximate memory of an entry in the maps of active or of changed records.
@@ -52,20 +59,43 @@ pub(crate) struct QueueTime {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct LockOwner(pub(crate) u64);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Phase {
+    #[default]
     Available,
-    Locked { owner: LockOwner, until_ms: i64 },
+    Locked {
+        owner: LockOwner,
+        until_ms: i64,
+    },
     Dying(DeathCause),
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 struct ActiveRecord {
     phase: Phase,
     /// The failed attempts.
     attempts: u16,
     /// It was delayed, and keeps its key until it is finished.
     has_key: bool,
+    suspicion: Suspicion,
+    /// It is a suspect, and its last lock has allowed other records in the same take.
+    is_on_trial: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct ExpiredLocks {
+    count: u64,
+    forgotten_ms: i64,
+}
+
+/// Why a queue adds no further record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReadObstacle {
+    LockLimit,
+    /// There is no room for further delayed records.
+    Paused,
+    /// It ends with the next write.
+    UnsavedChanges,
 }
 
 /// The record that a take gets next.
@@ -76,6 +106,8 @@ pub(crate) struct Offer {
     pub(crate) attempt: u16,
     /// The record may have killed its workers, so no other one must share its attempt.
     pub(crate) is_alone: bool,
+    /// A retry may have brought the record back, so its time must be checked again.
+    pub(crate) may_be_early: bool,
 }
 
 /// A record whose dead letter is due.
@@ -89,7 +121,13 @@ pub(crate) struct DyingRecord {
 #[derive(Debug)]
 pub(crate) struct Queue {
     pub(crate) settings: ShareSettings,
+    /// True where the queue holds more than its fair share of a memory that is nearly full.
     pub(crate) is_memory_full: PerBudget<bool>,
+    /// The age at which the log removes records.
+    pub(crate) retention_ms: Option<u64>,
+    /// A worker has accepted a suspect, and no record has become one since.
+    trusts_suspects: bool,
+    expired_locks: ExpiredLocks,
     next: u64,
     active: BTreeMap<u64, ActiveRecord>,
     available: BTreeSet<u64>,
@@ -116,31 +154,56 @@ impl Queue {
         self.next
     }
 
-    /// True if the record at `next` can be added.
-    pub(crate) fn may_read(&self) -> bool {
-        self.active.len() < self.settings.locks_max
-            && self.changed_keys.len() < UNSAVED_MAX
-            && !self.is_paused()
+    /// `None` if the record at `next` can be added.
+    pub(crate) fn read_obstacle(&self) -> Option<ReadObstacle> {
+        if self.active.len() >= self.settings.locks_max {
+            Some(ReadObstacle::LockLimit)
+        } else if self.is_paused() {
+            Some(ReadObstacle::Paused)
+        } else {
+            (self.changed_keys.len() >= UNSAVED_MAX).then_some(ReadObstacle::UnsavedChanges)
+        }
     }
 
     /// True while there is no room for further delayed records.
     pub(crate) fn is_paused(&self) -> bool {
-        self.delays.len() >= PARKED_MAX || self.is_memory_full.unfinished && self.delays.len() > 0
+        !has_room(self.delays.len(), self.is_memory_full.unfinished)
+    }
+
+    /// True if a record that was read is due, and has no lock.
+    pub(crate) fn has_due(&self, now: QueueTime) -> bool {
+        !self.available.is_empty() || self.delays.time_to_next(now) == Some(Duration::ZERO)
+    }
+
+    pub(crate) fn available_in(&self, offsets: Range<u64>) -> usize {
+        self.available.range(offsets).count()
     }
 
     /// Adds a record. The offsets from `next` up to it have none.
-    pub(crate) fn add(&mut self, now: QueueTime, offset: u64, schedule: Schedule) {
+    pub(crate) fn add(&mut self, offset: u64, schedule: Schedule) {
         assert!(offset >= self.next, "an offset is read once");
         self.next = offset + 1;
-        let record = ActiveRecord { phase: Phase::Available, attempts: 0, has_key: false };
+        self.place(offset, ActiveRecord::default(), schedule);
+    }
+
+    /// Gives the record of an offer its time again.
+    pub(crate) fn reschedule(&mut self, offset: u64, schedule: Schedule) {
+        assert!(self.available.remove(&offset), "the record was offered");
+        let record = self.active.remove(&offset).expect("an available record is active");
+        self.place(offset, record, schedule);
+    }
+
+    fn place(&mut self, offset: u64, record: ActiveRecord, schedule: Schedule) {
         match schedule {
             Schedule::Now => self.make_available(offset, record),
-            Schedule::At(due_ms) => {
-                self.delays.add_until(offset, Parked::delayed(due_ms, 0));
-                self.set_key(offset, Some(Parked::delayed(due_ms, 0)));
-            }
-            Schedule::Never(cause) => self.kill(now, offset, record, cause),
+            Schedule::At(due_ms) => self.delay_until(offset, due_ms),
+            Schedule::Never(cause) => self.kill(offset, record, cause),
         }
+    }
+
+    fn delay_until(&mut self, offset: u64, due_ms: i64) {
+        self.delays.add_until(offset, Parked::delayed(due_ms, 0));
+        self.set_key(offset, Some(Parked::delayed(due_ms, 0)));
     }
 
     /// Passes unread offsets without records, such as those of aborted transactions.
@@ -153,19 +216,23 @@ impl Queue {
     pub(crate) fn offer(&self) -> Option<Offer> {
         let has_room = self.active.len() - self.available.len() < self.settings.locks_max;
         let offset = *self.available.first().filter(|_| has_room)?;
-        let attempts = self.active[&offset].attempts;
+        let record = &self.active[&offset];
         Some(Offer {
             offset,
-            attempt: attempts.saturating_add(1),
-            is_alone: attempts >= 2 || attempts == 1 && self.settings.attempts_max <= 2,
+            attempt: record.attempts.saturating_add(1),
+            is_alone: self.comes_alone(record),
+            may_be_early: self.settings.is_scheduled && record.has_key && record.attempts == 0,
         })
     }
 
     /// Locks the record of an offer. Returns the number of this attempt.
     pub(crate) fn lock(&mut self, now: QueueTime, offset: u64, owner: LockOwner) -> u16 {
         assert!(self.available.remove(&offset), "a record has at most one lock");
+        let record = self.active[&offset];
+        let is_on_trial = self.is_suspect(&record) && !self.comes_alone(&record);
+        self.active.insert(offset, ActiveRecord { is_on_trial, ..record });
         self.extend_lock(now, offset, owner);
-        self.active[&offset].attempts.saturating_add(1)
+        record.attempts.saturating_add(1)
     }
 
     /// Undoes a lock whose record was never sent. That is no attempt.
@@ -187,12 +254,19 @@ impl Queue {
         self.delays.len()
     }
 
+    /// The locks that have expired lately.
+    pub(crate) fn expired_locks(&self, now: QueueTime) -> u64 {
+        let ExpiredLocks { count, forgotten_ms } = self.expired_locks;
+        if now.monotonic_ms < forgotten_ms { count } else { 0 }
+    }
+
     pub(crate) fn bytes(&self) -> PerBudget<usize> {
-        let entries = self.active.len() + self.changed_keys.len();
-        PerBudget {
-            unfinished: entries * ENTRY_BYTES + self.delays.bytes(),
-            dead: self.dead.capacity() * 8,
-        }
+        let (parked, entries) = (self.parked_bytes(), self.active.len() + self.changed_keys.len());
+        PerBudget { unfinished: parked.unfinished + entries * ENTRY_BYTES, ..parked }
+    }
+
+    pub(crate) fn parked_bytes(&self) -> PerBudget<usize> {
+        PerBudget { unfinished: self.delays.bytes(), dead: self.dead.capacity() * 8 }
     }
 
     fn extend_lock(&mut self, now: QueueTime, offset: u64, owner: LockOwner) {
@@ -239,15 +313,17 @@ impl Queue {
                 }
             }
             self.expiry_ms_min = expiry_ms_min;
-            expired.into_iter().for_each(|offset| self.fail(now, offset, None));
+            for offset in expired {
+                let forgotten_ms = now.monotonic_ms + EXPIRED_LOCKS_MS;
+                self.expired_locks =
+                    ExpiredLocks { count: self.expired_locks(now) + 1, forgotten_ms };
+                self.fail(now, offset, AttemptFailure::Abandoned);
+            }
         }
         while self.active.len() < self.settings.locks_max
-            && let Some((offset, attempts)) = self.delays.pop_due(now)
+            && let Some((offset, record)) = self.delays.pop_due(now)
         {
-            self.make_available(
-                offset,
-                ActiveRecord { phase: Phase::Available, attempts, has_key: true },
-            );
+            self.make_available(offset, record);
         }
     }
 
@@ -273,8 +349,8 @@ impl Queue {
         self.count_expired(now, log_start.saturating_sub(self.next));
         self.skip_to(log_start);
         if self.parked_offset_min < log_start {
-            let (delayed, changed_keys, mut offset_min) =
-                (self.delays.len(), &mut self.changed_keys, u64::MAX);
+            let (delayed, dead) = (self.delays.len(), self.dead.len());
+            let (changed_keys, mut offset_min) = (&mut self.changed_keys, u64::MAX);
             let mut keeps = |offset: u64| {
                 match offset < log_start {
                     true => _ = changed_keys.insert(offset, None),
@@ -287,6 +363,12 @@ impl Queue {
             self.parked_offset_min = offset_min;
             self.is_changed |= !self.changed_keys.is_empty();
             self.count_expired(now, (delayed - self.delays.len()) as u64);
+            if self.settings.dead_log.is_none() && self.dead.len() < dead {
+                self.counts.dropped += (dead - self.dead.len()) as u64;
+                self.counts.last_loss_ms = now.wall.latest.0;
+            }
+            // The unused capacity would count against the memory.
+            self.dead.shrink_to(2 * self.dead.len());
         }
     }
 
@@ -326,14 +408,11 @@ impl Queue {
         if !self.dying_saved.remove(&offset) {
             return;
         }
-        // A retry would offer this record before its time.
-        let may_return = self.active[&offset].phase != Phase::Dying(DeathCause::TimeAfterRetention);
-        self.finish(offset);
         self.counts.dead_letters += 1;
-        if may_return && self.dead.len() < PARKED_MAX && !self.is_memory_full.dead {
-            self.dead.push(offset);
-            self.set_key(offset, Some(Parked::DEAD));
-        } else if may_return {
+        if self.has_room_for_dead() {
+            self.keep_dead(offset);
+        } else {
+            self.finish(offset);
             self.counts.forgotten += 1;
             self.counts.last_forgotten_ms = now.wall.latest.0;
         }
@@ -347,37 +426,48 @@ impl Queue {
         }
     }
 
-    /// Drops the dying records of a group whose log for dead letters was unset.
-    pub(crate) fn drop_dying(&mut self, now: QueueTime) {
-        for offset in std::mem::take(&mut self.dying_saved) {
-            self.drop_record(now, offset);
+    /// Ends the dying of records in a group without a log for letters, as far as there is room.
+    pub(crate) fn bury_without_letters(&mut self) {
+        while self.has_room_for_dead()
+            && let Some(offset) = self.dying_saved.pop_first()
+        {
+            self.keep_dead(offset);
         }
+    }
+
+    pub(crate) fn has_room_for_dead(&self) -> bool {
+        has_room(self.dead.len(), self.is_memory_full.dead)
     }
 
     /// Offers the dead records again, with all their attempts. Returns their number.
     pub(crate) fn retry(&mut self) -> u64 {
-        let dead = std::mem::take(&mut self.dead);
-        for offset in &dead {
-            self.delays.add_until(*offset, Parked::delayed(0, 0));
-            self.set_key(*offset, Some(Parked::delayed(0, 0)));
+        if self.settings.dead_log.is_none() {
+            std::mem::take(&mut self.dying_saved).into_iter().for_each(|it| self.keep_dead(it));
         }
+        let dead = std::mem::take(&mut self.dead);
+        dead.iter().for_each(|offset| self.delay_until(*offset, 0));
         dead.len() as u64
     }
 
-    fn kill(&mut self, now: QueueTime, offset: u64, record: ActiveRecord, cause: DeathCause) {
+    fn kill(&mut self, offset: u64, record: ActiveRecord, cause: DeathCause) {
         self.active.insert(offset, ActiveRecord { phase: Phase::Dying(cause), ..record });
         self.is_changed = true;
         match self.settings.dead_log {
-            Some(_) => self.dying_unsaved.push(offset),
-            None => self.drop_record(now, offset),
+            None if self.has_room_for_dead() => self.keep_dead(offset),
+            _ => self.dying_unsaved.push(offset),
         }
     }
 
-    fn drop_record(&mut self, now: QueueTime, offset: u64) {
+    fn keep_dead(&mut self, offset: u64) {
         self.finish(offset);
-        self.counts.dropped += 1;
-        self.counts.last_loss_ms = now.wall.latest.0;
+        self.dead.push(offset);
+        self.set_key(offset, Some(Parked::DEAD));
     }
+}
+
+/// True if a queue with this many delayed records, or dead ones, may get another.
+fn has_room(count: usize, is_memory_full: bool) -> bool {
+    count < if is_memory_full { PARKED_MIN } else { PARKED_MAX }
 }
 
 impl ActiveRecord {

@@ -7,6 +7,7 @@
 //! The owner of the lock is a hash of the nonce and the user. So a receipt is useless for another user and for a later lock.
 
 use crate::leaders::{LeaderReply, LeaderRequest, main_error};
+use crate::memory::ResponseShare;
 use crate::partition::QueueKey;
 use crate::queue::{Acknowledgement, LockOutcome, LockOwner};
 use crate::session::ShareSession;
@@ -31,10 +32,12 @@ const WAIT_STEP: Duration = Duration::from_secs(1);
 const WAIT_REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The records of one take.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ReceiptBatch {
     /// The locked records of each partition.
     pub partitions: Vec<(PartitionId, TakenRecords)>,
+    /// The memory that is reserved for the response.
+    pub memory: ResponseShare,
     nonce: u64,
 }
 
@@ -59,7 +62,7 @@ impl ShareSession {
     /// A caller that drops the future instead may leave locks without a worker.
     ///
     /// # Errors
-    /// The group or the log is missing, or no partition answers.
+    /// The group or the log is missing, or no partition answers. `overloaded` if a limit holds records back.
     pub async fn take(
         &self,
         group: &str,
@@ -71,21 +74,33 @@ impl ShareSession {
     ) -> Result<ReceiptBatch, ApiError> {
         let (start, nonce, mut has_subscribed) =
             (Instant::now(), self.shares.entropy.next_u64(), false);
-        let limits = TakeLimits { records_max, bytes_max, read_timeout: READ_TIMEOUT };
         let (mut failing_since, mut stopped) = (None, pin!(stopped));
         loop {
             let attempt_start = Instant::now();
             self.check_group(Operation::Read, group)?;
             let metadata = self.readable_log(log)?;
-            let (leaders, leaderless) = self.partitions_by_leader(&metadata);
-            let (mut batch, mut errors) =
-                (ReceiptBatch { partitions: Vec::new(), nonce }, leaderless);
+            let (leaders, mut errors) = self.partitions_by_leader(&metadata);
+            let Some(memory) = self.shares.responses.reserve(bytes_max) else {
+                if start.elapsed() < wait && stopped.as_mut().now_or_never().is_none() {
+                    sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+                let message = "responses that workers read slowly fill this node's share_memory; \
+                               try again, or ask another node";
+                return Err(ApiError::new(ErrorCode::Overloaded, message));
+            };
+            let limits =
+                TakeLimits { records_max, bytes_max: memory.bytes(), read_timeout: READ_TIMEOUT };
+            let mut batch = ReceiptBatch { partitions: Vec::new(), memory, nonce };
             for (id, result) in self.take_once(group, &leaders, self.owner(nonce), limits).await {
                 match result {
                     Ok(taken) => batch.partitions.push((id, taken)),
                     Err(error) => errors.push(error),
                 }
             }
+            batch.memory.set(batch.partitions.iter().map(|(_, taken)| taken.bytes).sum());
+            // A queue at a limit still offers the records that become due, so the take waits as usual.
+            let failed = errors.iter().filter(|it| it.code != ErrorCode::Overloaded).count();
             let is_missing = |it: &ApiError| {
                 matches!(it.code, ErrorCode::GroupNotFound | ErrorCode::LogNotFound)
             };
@@ -93,15 +108,15 @@ impl ShareSession {
                 is_missing(it) || matches!(it.code, ErrorCode::Unavailable | ErrorCode::Elsewhere)
             };
             let remaining = wait.saturating_sub(start.elapsed());
-            failing_since = failing_since.or(Some(attempt_start)).filter(|_| !errors.is_empty());
+            failing_since = failing_since.or(Some(attempt_start)).filter(|_| failed > 0);
             let pause = if !batch.partitions.is_empty() {
                 return Ok(batch);
             } else if errors.iter().any(is_missing) && !std::mem::replace(&mut has_subscribed, true)
             {
                 self.shares.subscribe(group, log).await?;
                 continue;
-            } else if !remaining.is_zero() && errors.len() < metadata.partitions as usize {
-                let step = if errors.is_empty() { WAIT_STEP } else { RETRY_PAUSE };
+            } else if !remaining.is_zero() && failed < metadata.partitions as usize {
+                let step = if failed == 0 { WAIT_STEP } else { RETRY_PAUSE };
                 self.wait(group, leaders, remaining.min(step)).left_future()
             } else if errors.is_empty() {
                 return Ok(batch);

@@ -2,7 +2,7 @@
 
 use crate::admin::{SettingChanges, ShareStart, check_source};
 use crate::queue::LockOwner;
-use crate::settings::DEAD_LOG_KEY;
+use crate::settings::{DEAD_LOG_KEY, START_KEY, invalid};
 use crate::shard::members::{ShareHeartbeat, ShareHeartbeatResult};
 use crate::shard::requests::{GroupReport, GroupRequest, ShardReply};
 use crate::shard::state::own_letters;
@@ -10,7 +10,7 @@ use crate::shares::{Shares, unexpected_reply};
 use crate::worker::ShareWorker;
 use futures::future::join_all;
 use pyralog_access::Caller;
-use pyralog_api::{GroupListEntry, ShareGroupDetails};
+use pyralog_api::{DiscardedRecords, GroupListEntry, ShareGroupDetails};
 use pyralog_groups::check_group_name;
 use pyralog_model::{ApiError, CLUSTER_NAME, ErrorCode, LogName, Operation, Remedy, ResourceType};
 use pyralog_shen::LogMetadata;
@@ -89,13 +89,14 @@ impl ShareSession {
     }
 
     /// Creates a group with these settings, and stores its start in these logs. The same request can be repeated.
+    /// By default it begins at the start of each log, so that it skips no record before its first worker comes.
     ///
     /// # Errors
     /// `group-exists`, `setting-invalid`, `log-not-found`.
     pub async fn create(
         &self,
         group: &str,
-        settings: BTreeMap<String, String>,
+        mut settings: BTreeMap<String, String>,
         logs: &[String],
     ) -> Result<(), ApiError> {
         self.check_group(Operation::Read, group)?;
@@ -107,12 +108,23 @@ impl ShareSession {
                 return Err(own_letters(group, log));
             }
         }
-        if !settings.is_empty() {
+        let replaces_all = !settings.is_empty();
+        if replaces_all {
             self.check_group(Operation::AlterConfigs, group)?;
         }
+        let mut stored = self.shares.report(group, false).await?.stored;
+        let default = (!stored.exists).then(|| "earliest".to_owned());
+        let start = settings.remove(START_KEY).or(stored.settings.remove(START_KEY)).or(default);
+        if !stored.exists && logs.is_empty() && start.as_deref().map(str::trim) == Some("latest") {
+            return Err(invalid(format!(
+                "with {START_KEY}=latest, the group would skip the records before its first take; \
+                 name its logs with --log or \"logs\""
+            )));
+        }
+        settings.extend(start.map(|start| (START_KEY.to_owned(), start)));
         let values = Vec::from_iter(settings.into_iter().map(|(key, value)| (key, Some(value))));
-        let settings = (!values.is_empty())
-            .then_some((SettingChanges { values, replaces_all: true }, &self.caller));
+        let settings =
+            (!values.is_empty()).then_some((SettingChanges { values, replaces_all }, &self.caller));
         self.shares.create(group, settings).await?;
         for log in logs {
             self.shares.subscribe(group, log).await?;
@@ -164,6 +176,21 @@ impl ShareSession {
     ) -> Result<(), ApiError> {
         self.check_group(Operation::Read, group)?;
         self.shares.reset(group, &*self.readable_log(log)?, starts).await
+    }
+
+    /// For each start, the unfinished and dead records before it. A reset discards them.
+    /// The counts are unknown in a partition that needs a reset.
+    ///
+    /// # Errors
+    /// `group-not-found`, `log-not-found`; a partition is not available.
+    pub async fn discarded_by_reset(
+        &self,
+        group: &str,
+        log: &str,
+        starts: &[ShareStart],
+    ) -> Result<Vec<Option<DiscardedRecords>>, ApiError> {
+        self.check_group(Operation::Read, group)?;
+        self.shares.records_before(group, &*self.readable_log(log)?, starts).await
     }
 
     /// Deletes the state of a group without members in one log.

@@ -9,6 +9,7 @@ use std::time::Duration;
 pub(crate) type GivenSettings = BTreeMap<String, String>;
 
 pub(crate) const DEAD_LOG_KEY: &str = "errors.deadletterqueue.topic.name";
+pub(crate) const START_KEY: &str = "share.auto.offset.reset";
 const HOUR_MS: u64 = 3_600_000;
 /// The longest backoff, and the longest delay of a release.
 pub(crate) const DELAY_MS_MAX: u64 = 366 * 24 * HOUR_MS;
@@ -47,13 +48,13 @@ pub const SHARE_SETTINGS: &[ShareSettingKey] = {
     }
     &[
         key("errors.deadletterqueue.copy.record.enable", "true", Flag, "Whether a dead letter has the key, the value and the headers of its record."),
-        key(DEAD_LOG_KEY, "", Text, "The log for dead letters. Without one, a failed record is dropped."),
+        key(DEAD_LOG_KEY, "", Text, "The log for dead letters. Without one, a dead record is only in its own log."),
         key("pyralog.backoff.max.ms", "300000", Number(0, DELAY_MS_MAX), "The longest backoff."),
-        key("pyralog.backoff.ms", "0", Number(0, DELAY_MS_MAX), "The delay after the first failed attempt. It doubles after each further one."),
+        key("pyralog.backoff.ms", "1000", Number(0, DELAY_MS_MAX), "The delay after the first failed attempt. It doubles after each further one."),
         key("pyralog.scheduled", "false", Flag, "Whether a record waits for the time in its header pyralog.deliver.at."),
         key("share.assignment.interval.ms", "0", Number(0, HOUR_MS), "It has no effect: each heartbeat gets the current assignment."),
         key("share.assignor.offload.enable", "false", Flag, "It has no effect."),
-        key("share.auto.offset.reset", "latest", Text, "Where the group begins in a log: earliest, latest or by_duration:PT1H."),
+        key(START_KEY, "latest", Text, "Where the group begins in a log: earliest, latest or by_duration:PT1H."),
         key("share.delivery.count.limit", "5", Number(1, 10_000), "The attempts for a record."),
         key("share.heartbeat.interval.ms", "3000", Number(100, 60_000), "The time between the heartbeats of a member."),
         key("share.isolation.level", "read_committed", Text, "read_uncommitted also offers the records of open transactions."),
@@ -106,7 +107,7 @@ impl ShareSettings {
         );
         let dead_log = Some(text(DEAD_LOG_KEY)).filter(|it| !it.is_empty()).map(LogName::for_user);
         let settings = ShareSettings {
-            first_record: first_record(text("share.auto.offset.reset"))?,
+            first_record: first_record(text(START_KEY))?,
             isolation: match text("share.isolation.level") {
                 "read_committed" => Isolation::ReadCommitted,
                 "read_uncommitted" => Isolation::ReadUncommitted,
@@ -119,7 +120,11 @@ impl ShareSettings {
             allows_renewal: flag("share.renew.acknowledge.enable"),
             attempts_max: number("share.delivery.count.limit") as u16,
             backoff: time("pyralog.backoff.ms"),
-            backoff_max: time("pyralog.backoff.max.ms").max(time("pyralog.backoff.ms")),
+            // A given value outranks the default of the other one.
+            backoff_max: match given.contains_key("pyralog.backoff.max.ms") {
+                true => time("pyralog.backoff.max.ms"),
+                false => time("pyralog.backoff.max.ms").max(time("pyralog.backoff.ms")),
+            },
             is_scheduled: flag("pyralog.scheduled"),
             dead_log: dead_log
                 .transpose()
@@ -132,8 +137,8 @@ impl ShareSettings {
             return Err(invalid(
                 "share.session.timeout.ms must be greater than share.heartbeat.interval.ms",
             ));
-        } else if given.contains_key("pyralog.backoff.max.ms")
-            && time("pyralog.backoff.max.ms") < settings.backoff
+        } else if given.contains_key("pyralog.backoff.ms")
+            && settings.backoff_max < settings.backoff
         {
             return Err(invalid("pyralog.backoff.max.ms must not be less than pyralog.backoff.ms"));
         }
@@ -205,6 +210,13 @@ mod tests {
         let settings = ShareSettings::parse(&given(&[("pyralog.backoff.ms", "1000")])).unwrap();
         let seconds = [1, 2, 3, 9, 10, 10_000].map(|it| settings.backoff_after(it).as_secs());
         assert_eq!(seconds, [1, 2, 4, 256, 300, 300]);
+    }
+
+    /// Stored groups have such settings, and their shard must load.
+    #[test]
+    fn a_limit_below_the_default_backoff_is_valid() {
+        let settings = ShareSettings::parse(&given(&[("pyralog.backoff.max.ms", "500")])).unwrap();
+        assert_eq!(settings.backoff_after(1), Duration::from_millis(500));
     }
 
     #[test]

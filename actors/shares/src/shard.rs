@@ -164,7 +164,7 @@ impl RunningShard<'_> {
 
     async fn handle(&mut self, requests: Vec<ShardMessage>) -> Result<(), ApiError> {
         let (view, now) = (self.shares.shen.view(), self.shares.now());
-        self.state.is_memory_full = self.memory.set(self.state.bytes());
+        self.state.set_fair_share(self.memory.set(self.state.bytes()));
         let mut replies = Vec::with_capacity(requests.len());
         for (request, reply) in requests.into_iter().filter(|(_, reply)| !reply.is_closed()) {
             let needs_commit = request.needs_commit();

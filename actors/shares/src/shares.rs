@@ -2,7 +2,7 @@
 
 use crate::leaders::WaitRequest;
 use crate::mailboxes::{Mailboxes, SharedReceiver};
-use crate::memory::{PerBudget, ShareMemory};
+use crate::memory::{PerBudget, ResponseMemory, ShareMemory};
 use crate::partition::reads::ReadLimits;
 use crate::partition::{self, QueueKey, QueueMessage};
 use crate::queue::QueueTime;
@@ -29,6 +29,8 @@ pub const SHARE_STATE_LOG: &str = "__share_group_state";
 /// A failover of a shard fits into this time.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// The measured memory of a running queue without records.
+const QUEUE_BYTES: usize = 26 << 10;
 
 /// The parts of the node that share groups use.
 pub struct ShareArguments {
@@ -61,6 +63,10 @@ pub struct SharedParts {
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) memory: ShareMemory,
     pub(crate) read_limits: ReadLimits,
+    pub(crate) responses: ResponseMemory,
+    /// The most queues that run on this node, and the last one beyond them.
+    pub(crate) queues_max: usize,
+    pub(crate) refused_queue: std::sync::Mutex<Option<(QueueKey, Instant)>>,
     pub(crate) queues: Mailboxes<QueueKey, QueueMessage>,
     shards: Mailboxes<u32, ShardMessage>,
 }
@@ -90,6 +96,9 @@ impl Shares {
                 dead: memory_bytes / 3,
             }),
             read_limits: ReadLimits::new(memory_bytes / 6),
+            responses: ResponseMemory::new(memory_bytes),
+            queues_max: memory_bytes / QUEUE_BYTES,
+            refused_queue: Default::default(),
             queues: Mailboxes::new(),
             shards: Mailboxes::new(),
         }));
@@ -129,10 +138,15 @@ impl Shares {
         self.memory.used()
     }
 
+    /// A record is due when this node and the Obelisks both say so. Without their time, the clock of retention decides,
+    /// which doubts each pause of the node.
     pub(crate) fn now(&self) -> QueueTime {
-        // Without a store the time is uncertain, so nothing is due.
-        let unknown = || RetentionTime::from(self.clock.wall()).including(WallMillis(0));
-        let wall = self.shen.view().retention_time().unwrap_or_else(unknown);
+        let (view, own) = (self.shen.view(), RetentionTime::from(self.clock.wall()));
+        let wall = match view.pharaoh().lane().time() {
+            Some(cluster) => own.including(WallMillis(cluster.unix_ms() as i64)),
+            // Without a store the time is uncertain, so nothing is due.
+            None => view.retention_time().unwrap_or_else(|| own.including(WallMillis(0))),
+        };
         QueueTime { monotonic_ms: (self.clock.monotonic().0 / 1_000_000) as i64, wall }
     }
 

@@ -1,7 +1,8 @@
 //! A worker on the node that leads its partitions: it takes records, waits for them, and acknowledges them.
 
-use crate::partition::{QueueKey, QueueMessage, Reply, TakeRequest};
-use crate::queue::{Acknowledgement, LockOwner};
+use crate::pace::Pace;
+use crate::partition::{LiveQueue, QueueKey, QueueMessage, Reply, TakeRequest};
+use crate::queue::{Acknowledgement, LockOutcome, LockOwner};
 use crate::shares::Shares;
 use futures::future::join_all;
 use pyralog_access::Caller;
@@ -12,8 +13,8 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-/// The most queues that run on a node.
-const QUEUES_MAX: usize = 50_000;
+/// How long descriptions mention a queue that has found no room.
+const REFUSAL_SHOWN_FOR: Duration = Duration::from_secs(60);
 /// How long a take waits for the load of a queue.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a take that has records looks for more.
@@ -47,9 +48,9 @@ pub struct TakenRecords {
     pub(crate) is_alone: bool,
     /// The take has reached the end of the log.
     pub(crate) is_at_end: bool,
-    /// The take has ended before the read of its next record.
+    /// Why the take has no record, although the partition may have some.
     #[serde(skip)]
-    pub(crate) is_reading: bool,
+    pub(crate) hindrance: Option<ApiError>,
 }
 
 /// Consecutive locked offsets.
@@ -81,6 +82,7 @@ pub struct ShareWorker {
     owner: LockOwner,
     /// The partitions in which it may have locks.
     used: std::sync::Mutex<BTreeSet<PartitionId>>,
+    pace: std::sync::Mutex<Pace>,
 }
 
 impl ShareWorker {
@@ -90,22 +92,30 @@ impl ShareWorker {
             group: group.to_owned(),
             owner,
             used: Default::default(),
+            pace: Pace::new().into(),
         }
     }
 
     /// Locks records of these partitions, beginning at a random one. It does not wait for new records.
+    /// A slow worker gets fewer records than it asks for.
     pub async fn take(
         &self,
         caller: &Caller,
         ids: &[PartitionId],
         limits: TakeLimits,
     ) -> Vec<(PartitionId, Result<TakenRecords, ApiError>)> {
-        let mut results = self.ask_queues(caller, ids, limits).await;
-        results.retain(|(_, taken)| !is_empty(taken));
+        let records_max = limits.records_max.min(self.pace().records_max());
+        let mut results = self.ask_queues(caller, ids, TakeLimits { records_max, ..limits }).await;
+        // Kafka has no error for a hindrance that its clients would show and survive.
+        results.retain(|(_, taken)| !taken.as_ref().is_ok_and(|it| it.ranges.is_empty()));
+        let taken = || results.iter().filter_map(|(_, taken)| taken.as_ref().ok());
+        if let Some(first) = taken().next() {
+            self.pace().took(Instant::now(), taken().map(|it| it.records).sum(), first.lock);
+        }
         results
     }
 
-    /// Like `take`, but a read that is too slow is an error. So a partition without a result has no record to offer.
+    /// Like `take`, but a hindrance is an error. So a partition without a result has no record to offer.
     pub(crate) async fn take_or_fail(
         &self,
         caller: &Caller,
@@ -113,15 +123,15 @@ impl ShareWorker {
         limits: TakeLimits,
     ) -> TakeResults {
         let mut results = self.ask_queues(caller, ids, limits).await;
-        for (_, taken) in results.iter_mut().filter(|(_, taken)| is_empty(taken)) {
-            let message =
-                "the queue is still reading records from the disk or the bucket; try again";
-            *taken = Err(ApiError::new(ErrorCode::Unavailable, message));
+        for (_, result) in &mut results {
+            if let Some(hindrance) = result.as_mut().ok().and_then(|it| it.hindrance.take()) {
+                *result = Err(hindrance);
+            }
         }
         results
     }
 
-    /// A result without records means that the read has not ended in time.
+    /// A result without records has a hindrance.
     async fn ask_queues(
         &self,
         caller: &Caller,
@@ -153,7 +163,7 @@ impl ShareWorker {
             match call(&mailbox, deadline, request).await.map_err(QueueCallError::into_unavailable)
             {
                 Ok(taken) if taken.ranges.is_empty() => {
-                    results.extend(taken.is_reading.then_some((id, Ok(taken))));
+                    results.extend(taken.hindrance.is_some().then_some((id, Ok(taken))));
                 }
                 Ok(taken) => {
                     (has_records, deadline) = (true, deadline.min(Instant::now() + LINGER));
@@ -223,6 +233,10 @@ impl ShareWorker {
         all: Vec<Acknowledgement>,
     ) -> Result<(), ApiError> {
         self.check(caller, id)?;
+        match all.iter().any(|it| it.outcome == LockOutcome::Renew) {
+            true => self.pace().renewed(),
+            false => self.pace().acknowledged(Instant::now()),
+        }
         let all = all.into_iter().map(|it| (self.owner, it)).collect();
         self.shares.acknowledge(&self.key(id), all).await.map_err(QueueCallError::into_unavailable)
     }
@@ -234,6 +248,10 @@ impl ShareWorker {
             // The locks expire if the mailbox is full.
             let _ = mailbox.try_send(QueueMessage::ReleaseAll(self.owner));
         }
+    }
+
+    fn pace(&self) -> std::sync::MutexGuard<'_, Pace> {
+        self.pace.lock().expect("no holder panics")
     }
 
     fn key(&self, id: PartitionId) -> QueueKey {
@@ -248,10 +266,6 @@ impl ShareWorker {
             self.shares.shen.view().log_by_number(id.log)?.name.as_str(),
         )
     }
-}
-
-fn is_empty(taken: &Result<TakenRecords, ApiError>) -> bool {
-    taken.as_ref().is_ok_and(|it| it.ranges.is_empty())
 }
 
 impl TakeLimits {
@@ -275,14 +289,32 @@ impl Shares {
         self.shen.records().watermarks(key.id)?;
         match self.queues.find(key) {
             Some(mailbox) => Ok(mailbox),
-            None if self.queues.len() < QUEUES_MAX => Ok(self.queues.open(key)),
+            None if self.queues.len() < self.queues_max => Ok(self.queues.open(key)),
             None => {
-                let message = format!(
-                    "this node runs {QUEUES_MAX} partitions of share groups; add a Pyramid"
-                );
-                Err(ApiError::new(ErrorCode::Overloaded, message))
+                *self.refused_queue.lock().expect("no holder panics") =
+                    Some((key.clone(), Instant::now()));
+                Err(ApiError::new(ErrorCode::Overloaded, self.too_many_queues()))
             }
         }
+    }
+
+    /// True if idle queues must make room for others.
+    pub(crate) fn is_crowded(&self) -> bool {
+        self.queues.len() > self.queues_max / 4 * 3
+    }
+
+    /// The last queue that has found no room, if it still has none. Kafka's clients do not show that error.
+    pub(crate) fn observe_refused(&self) -> Option<(QueueKey, LiveQueue)> {
+        let (key, at) = self.refused_queue.lock().expect("no holder panics").clone()?;
+        (at.elapsed() < REFUSAL_SHOWN_FOR && self.queues.find(&key).is_none())
+            .then(|| (key, LiveQueue { locked: 0, problem: Some(self.too_many_queues()) }))
+    }
+
+    fn too_many_queues(&self) -> String {
+        format!(
+            "the leader already runs {} partitions of share groups; raise share_memory, or add a Pyramid",
+            self.queues_max
+        )
     }
 
     pub(crate) async fn acknowledge(

@@ -69,8 +69,13 @@ pub fn run(command: GroupCommand) -> Result<(), Failure> {
         GroupCommand::Retry { name, api } => share::retry(&name, &api),
         GroupCommand::Reset(arguments) => reset::reset(arguments),
         GroupCommand::Delete { name, api } => {
-            let group: GroupListEntry = api.client()?.delete_one(Resource::Group, &name)?;
-            api.print(&group, || format!("deleted {} and its offsets", group.name))
+            let client = api.client()?;
+            // A group that cannot be described can still be deleted.
+            let before = client.get_one::<GroupDetails>(Resource::Group, &name).ok();
+            let lost = before.and_then(|group| share::unfinished_text(&group.share?));
+            let group: GroupListEntry = client.delete_one(Resource::Group, &name)?;
+            let lost = lost.map_or(String::new(), |lost| format!(", with {lost}"));
+            api.print(&group, || format!("deleted {} and its offsets{lost}", group.name))
         }
     }
 }

@@ -50,16 +50,22 @@ pub async fn reset_offsets(
     let mut partitions = Vec::with_capacity(numbers.len());
     for ((partition, before), view) in numbers.into_iter().zip(committed).zip(views) {
         let after = target_offset(&context, &log, (partition, view?), before, request.to).await?;
-        partitions.push(ResetPartition { partition, before, after });
+        partitions.push(ResetPartition { partition, before, after, discarded: None });
     }
     match (found, &context.shares) {
-        _ if request.dry_run => {}
         (FoundGroup::Share(_), Some(shares)) => {
-            let starts = partitions
-                .iter()
-                .map(|it| ShareStart { partition: it.partition, offset: it.after });
-            shares.reset(&group, &request.log, &Vec::from_iter(starts)).await?;
+            let start =
+                |it: &ResetPartition| ShareStart { partition: it.partition, offset: it.after };
+            let starts = Vec::from_iter(partitions.iter().map(start));
+            let discarded = shares.discarded_by_reset(&group, &request.log, &starts).await?;
+            for (partition, discarded) in partitions.iter_mut().zip(discarded) {
+                partition.discarded = discarded;
+            }
+            if !request.dry_run {
+                shares.reset(&group, &request.log, &starts).await?;
+            }
         }
+        _ if request.dry_run => {}
         _ => commit(&context, &group, &log, &partitions).await?,
     }
     let (log, dry_run) = (request.log, request.dry_run);

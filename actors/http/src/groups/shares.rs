@@ -1,11 +1,13 @@
 //! The routes of share groups: their settings, and workers that take and acknowledge records. Any Pyramid serves them.
 
+use super::take_response::send_counted;
 use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
 use crate::records::consumed_record;
 use crate::request::{JsonBody, OptionalJsonBody, PathName};
 use axum::Json;
 use axum::http::StatusCode;
+use axum::response::Response;
 use axum::routing::{MethodRouter, post};
 use bytes::Bytes;
 use pyralog_access::QuotaKind;
@@ -71,7 +73,7 @@ pub async fn take(
     WithLogs(context): WithLogs,
     PathName(name): PathName,
     JsonBody(request): JsonBody<TakeRequest>,
-) -> Result<Json<TakeResponse>, HttpError> {
+) -> Result<Response, HttpError> {
     let (records_max, wait_ms) = (request.max.unwrap_or(1), request.wait_ms.unwrap_or(0));
     if !(1..=TAKE_RECORDS_MAX).contains(&records_max) {
         return Err(HttpError::invalid(format!(
@@ -99,7 +101,7 @@ pub async fn take(
         response.lock_ms = Some(taken.lock.as_millis() as u64);
         add_records(&batch, id, taken, &mut response.records)?;
     }
-    Ok(Json(response))
+    Ok(send_counted(&response, batch.memory))
 }
 
 fn add_records(

@@ -15,7 +15,7 @@ const SERIES: [(&str, &str, &str, Count); 8] = [
     ("pyralog_share_dead", "gauge", "Dead records that a retry would offer again.", |it| Some(it.dead)),
     ("pyralog_share_problems", "gauge", "Partitions in which the group does not work fully.", |it| Some(it.problem.is_some().into())),
     ("pyralog_share_dead_letters_total", "counter", "Dead letters that were written.", |it| Some(it.dead_letters)),
-    ("pyralog_share_dropped_total", "counter", "Records that have failed without a log for dead letters.", |it| Some(it.dropped)),
+    ("pyralog_share_dropped_total", "counter", "Dead records without dead letters that the log has removed.", |it| Some(it.dropped)),
     ("pyralog_share_expired_total", "counter", "Unfinished offsets that the log has removed.", |it| Some(it.expired)),
 ];
 

@@ -52,7 +52,7 @@ pub static SHARE_PARTITIONS: SystemTableDefinition = SystemTableDefinition {
         ("dying", Number, "records whose dead letters are not written yet"),
         ("dead", Number, "dead records that a retry would offer again"),
         ("dead_letters", Number, "all dead letters so far"),
-        ("dropped", Number, "records that have failed without a log for dead letters"),
+        ("dropped", Number, "dead records without dead letters that the log has removed"),
         ("expired", Number, "unfinished offsets that the log has removed"),
         ("oldest_age_ms", Number, "the age of the first waiting or locked record"),
         ("problem", Text, "why the queue does not work fully"),

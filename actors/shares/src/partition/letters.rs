@@ -45,7 +45,7 @@ impl RunningQueue {
             self.queue.settings.dead_log.as_ref().zip(self.group.letter_author.as_ref())
         else {
             self.letters.failure = None;
-            return self.queue.drop_dying(now);
+            return self.queue.bury_without_letters();
         };
         let (target, dying) = (target.clone(), self.queue.letters_due(now, LETTERS_MAX));
         if dying.is_empty() {

@@ -3,9 +3,10 @@
 use super::reads::{AGAIN_BYTES, Lookup, NEW_BYTES, ReadBatches, undecodable};
 use super::{Activity, Event, Reply, RunningQueue};
 use crate::queue::schedule::Schedule;
-use crate::queue::{LockOwner, Queue, QueueTime};
+use crate::queue::stored::DeathCause;
+use crate::queue::{LockOwner, Queue, QueueTime, ReadObstacle};
 use crate::worker::{LockedRange, TakeLimits, TakenRecords};
-use pyralog_model::{ApiError, BATCH_HEADER_BYTES, CleanupSettings, IndexedBatch};
+use pyralog_model::{ApiError, BATCH_HEADER_BYTES, CleanupSettings, ErrorCode, IndexedBatch};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -14,6 +15,8 @@ use tokio::time::Instant;
 const LINGER: Duration = Duration::from_millis(20);
 /// What a range of locked offsets adds to a response.
 const RANGE_BYTES: usize = 20;
+/// If half of this many offsets return together, they are read in pieces as large as those of new records.
+const BACKLOG_OFFSETS: u64 = 32;
 
 pub(crate) struct TakeRequest {
     pub(crate) owner: LockOwner,
@@ -46,11 +49,10 @@ struct Selection<'a> {
     is_too_large: bool,
 }
 
-/// What `fill` needs to know about the log.
-#[derive(Clone, Copy)]
-struct LogFacts {
-    end: u64,
-    retention_ms: Option<u64>,
+/// What a take needs before it can get more records.
+enum Need {
+    Read(u64),
+    Write,
 }
 
 impl Takes {
@@ -75,7 +77,7 @@ impl Takes {
 impl RunningQueue {
     /// True if a take would get a record, or would begin a read.
     pub(super) fn may_have_records(&self) -> bool {
-        let has_unread = self.queue.may_read() && self.queue.next() < self.end();
+        let has_unread = self.queue.read_obstacle().is_none() && self.queue.next() < self.end();
         (has_unread || self.queue.offer().is_some_and(|it| it.offset < self.end()))
             && self.takes.reading.may_start()
             && self.writes.activity.error().is_none()
@@ -98,7 +100,9 @@ impl RunningQueue {
                 continue;
             }
             (take.taken.lock, has_replied) = (self.queue.settings.lock, true);
-            take.taken.is_reading = is_blocked;
+            if take.taken.ranges.is_empty() {
+                take.taken.hindrance = self.hindrance(now, is_blocked);
+            }
             let result =
                 filled.err().filter(|_| take.taken.ranges.is_empty()).map_or(Ok(take.taken), Err);
             if let Err(Ok(unsent)) = take.request.reply.send(result) {
@@ -112,40 +116,60 @@ impl RunningQueue {
         }
     }
 
+    /// Why a take has got no record, although records may be due.
+    fn hindrance(&self, now: QueueTime, is_reading: bool) -> Option<ApiError> {
+        if is_reading {
+            let message =
+                "the queue is still reading records from the disk or the bucket; try again";
+            return Some(ApiError::new(ErrorCode::Unavailable, message));
+        }
+        let has_unread = self.queue.next() < self.end();
+        let message = match self.queue.read_obstacle()? {
+            ReadObstacle::LockLimit if has_unread || self.queue.has_due(now) => {
+                let cause = self.dying_problem().unwrap_or_else(|| {
+                    "finish some, or raise share.partition.max.record.locks".to_owned()
+                });
+                let (locked, dying) = (self.queue.locked(), self.queue.dying());
+                format!("records wait, because {locked} are locked and {dying} are dying; {cause}")
+            }
+            ReadObstacle::Paused if has_unread => self.pause_problem()?,
+            _ => return None,
+        };
+        Some(ApiError::new(ErrorCode::Overloaded, message))
+    }
+
     /// Undoes locks whose records were never sent.
     pub(super) fn unlock(&mut self, owner: LockOwner, ranges: &[LockedRange]) {
         let offsets = ranges.iter().flat_map(|range| range.first..=range.last);
         offsets.for_each(|offset| self.queue.unlock(offset, owner));
     }
 
-    fn cleanup(&self) -> Option<CleanupSettings> {
+    pub(super) fn cleanup(&self) -> Option<CleanupSettings> {
         Some(self.shares.shen.view().log_by_number(self.key.id.log).ok()?.settings.cleanup)
     }
 
-    /// Returns true if the take waits for a read.
+    /// Returns true if the take waits for a read or a write.
     fn fill_or_read(&mut self, now: QueueTime, take: &mut Take) -> Result<bool, ApiError> {
-        let retention_ms = self.queue.settings.is_scheduled.then(|| {
-            let cleanup = self.cleanup()?;
-            cleanup.retention_ms.filter(|_| cleanup.policy.deletes())
-        });
-        let (log, mut selection) = (
-            LogFacts { end: self.end(), retention_ms: retention_ms.flatten() },
-            Selection::default(),
-        );
-        let missing = fill(&mut self.queue, &self.takes.reads, (now, log), take, &mut selection);
+        let (end, mut selection) = (self.end(), Selection::default());
+        let need = fill(&mut self.queue, &self.takes.reads, (now, end), take, &mut selection);
         selection.move_to(&mut take.taken);
         if !take.taken.ranges.is_empty() {
             take.deadline = take.deadline.min(Instant::now() + LINGER);
         }
         let (next, takes) = (self.queue.next(), &mut self.takes);
-        let Some(from) = missing? else {
-            takes.reading.failure = None;
-            return Ok(false);
+        let from = match need? {
+            Some(Need::Read(offset)) => offset,
+            other => {
+                takes.reading.failure = None;
+                return Ok(other.is_some());
+            }
         };
         if takes.reading.may_start() {
             takes.reads.retain(|read| read.offsets.contains(&next));
             takes.reads.truncate(1);
-            let bytes_max = if from == next { NEW_BYTES } else { AGAIN_BYTES };
+            let returning = self.queue.available_in(from..from + BACKLOG_OFFSETS) as u64;
+            let is_dense = from == next || returning >= BACKLOG_OFFSETS / 2;
+            let bytes_max = if is_dense { NEW_BYTES } else { AGAIN_BYTES };
             let read = ReadBatches::read(
                 self.shares.clone(),
                 self.key.id,
@@ -164,52 +188,63 @@ impl RunningQueue {
     }
 }
 
-/// Locks records for a take. Returns the offset that must be read before it can get more.
+/// Locks records for a take. The group may read the log up to `log_end`.
 fn fill<'a>(
     queue: &mut Queue,
     reads: &'a VecDeque<ReadBatches>,
-    (now, log): (QueueTime, LogFacts),
+    (now, log_end): (QueueTime, u64),
     Take { request, taken, .. }: &mut Take,
     selection: &mut Selection<'a>,
-) -> Result<Option<u64>, ApiError> {
+) -> Result<Option<Need>, ApiError> {
     let look_up = |offset| reads.iter().find_map(|read| read.look_up(offset));
+    let retention_ms = queue.retention_ms;
+    let schedule_of = |batch: &IndexedBatch, position, offset| {
+        let record = batch.record(position).map_err(|error| undecodable(offset, error))?;
+        Ok::<_, ApiError>(Schedule::of(&record, now.wall.earliest.0, retention_ms))
+    };
     while taken.records < request.limits.records_max && !taken.is_alone {
         let has_records = request.has_records || taken.records > 0;
         let Some(offer) = queue.offer() else {
             let next = queue.next();
-            taken.is_at_end = next >= log.end;
-            if taken.is_at_end || !queue.may_read() {
-                break;
+            taken.is_at_end = next >= log_end;
+            match queue.read_obstacle() {
+                _ if taken.is_at_end => break,
+                Some(ReadObstacle::LockLimit | ReadObstacle::Paused) => break,
+                Some(ReadObstacle::UnsavedChanges) => return Ok(Some(Need::Write)),
+                None => {}
             }
             match look_up(next) {
-                None => return Ok(Some(next)),
+                None => return Ok(Some(Need::Read(next))),
                 Some(Lookup::AbsentUntil(end)) => queue.skip_to(end),
                 Some(Lookup::Record(..)) if !queue.settings.is_scheduled => {
-                    queue.add(now, next, Schedule::Now)
+                    queue.add(next, Schedule::Now)
                 }
                 Some(Lookup::Record(batch, position)) => {
-                    let record =
-                        batch.record(position).map_err(|error| undecodable(next, error))?;
-                    queue.add(
-                        now,
-                        next,
-                        Schedule::of(&record, now.wall.earliest.0, log.retention_ms),
-                    );
+                    queue.add(next, schedule_of(batch, position, next)?)
                 }
             }
             continue;
         };
         // Clients expect ascending offsets. An offer can follow the end after a change of the isolation.
         if offer.is_alone && has_records
-            || offer.offset >= log.end
+            || offer.offset >= log_end
             || taken.ranges.last().is_some_and(|it| offer.offset <= it.last)
         {
             break;
         }
         match look_up(offer.offset) {
-            None => return Ok(Some(offer.offset)),
+            None => return Ok(Some(Need::Read(offer.offset))),
             Some(Lookup::AbsentUntil(end)) => queue.remove_absent(now, offer.offset..end),
             Some(Lookup::Record(batch, position)) => {
+                // A retry offers a record with an invalid time at once.
+                if offer.may_be_early
+                    && let schedule @ (Schedule::At(_)
+                    | Schedule::Never(DeathCause::TimeAfterRetention)) =
+                        schedule_of(batch, position, offer.offset)?
+                {
+                    queue.reschedule(offer.offset, schedule);
+                    continue;
+                }
                 let follows = taken
                     .ranges
                     .last()

@@ -1,7 +1,7 @@
 //! Ends and renews the locks of a queue.
 
-use super::stored::{DeathCause, Parked};
-use super::{ActiveRecord, LockOwner, Queue, QueueTime};
+use super::failures::AttemptFailure;
+use super::{LockOwner, Queue, QueueTime};
 use crate::settings::DELAY_MS_MAX;
 use pyralog_model::{ApiError, ErrorCode};
 use serde::{Deserialize, Serialize};
@@ -52,12 +52,12 @@ impl Queue {
         for (owner, Acknowledgement { offsets, outcome }) in all {
             for offset in self.locks_of(*owner, offsets.clone()) {
                 match *outcome {
-                    LockOutcome::Accept => self.finish(offset),
-                    LockOutcome::Release(delay) => self.fail(now, offset, delay),
-                    LockOutcome::Renew => self.extend_lock(now, offset, *owner),
-                    LockOutcome::Reject | LockOutcome::Gap => {
-                        self.kill(now, offset, self.after_attempt(offset), DeathCause::Rejected)
+                    LockOutcome::Accept => self.accept(offset),
+                    LockOutcome::Release(delay) => {
+                        self.fail(now, offset, AttemptFailure::Released(delay))
                     }
+                    LockOutcome::Renew => self.extend_lock(now, offset, *owner),
+                    LockOutcome::Reject | LockOutcome::Gap => self.reject(offset),
                 }
             }
         }
@@ -68,32 +68,7 @@ impl Queue {
     pub(crate) fn release_all(&mut self, now: QueueTime, owner: LockOwner) {
         self.locks_of(owner, 0..=u64::MAX)
             .into_iter()
-            .for_each(|offset| self.fail(now, offset, None));
-    }
-
-    /// Ends a lock whose attempt has failed.
-    pub(super) fn fail(&mut self, now: QueueTime, offset: u64, delay: Option<Duration>) {
-        let record = self.after_attempt(offset);
-        if record.attempts >= self.settings.attempts_max {
-            return self.kill(now, offset, record, DeathCause::AttemptsUsed);
-        }
-        let delay = delay.unwrap_or_else(|| self.settings.backoff_after(record.attempts));
-        if delay.is_zero() {
-            self.make_available(offset, record);
-            self.is_changed = true;
-            if record.has_key {
-                self.set_key(offset, Some(Parked::delayed(0, record.attempts)));
-            }
-        } else {
-            self.active.remove(&offset);
-            let parked = self.delays.add_for(now, offset, record.attempts, delay);
-            self.set_key(offset, Some(parked));
-        }
-    }
-
-    fn after_attempt(&self, offset: u64) -> ActiveRecord {
-        let record = self.active[&offset];
-        ActiveRecord { attempts: record.attempts.saturating_add(1), ..record }
+            .for_each(|offset| self.fail(now, offset, AttemptFailure::Abandoned));
     }
 
     fn locks_of(&self, owner: LockOwner, offsets: RangeInclusive<u64>) -> Vec<u64> {
@@ -119,6 +94,15 @@ impl Queue {
             LockOutcome::Release(Some(delay)) if delay.as_millis() > u128::from(DELAY_MS_MAX) => {
                 return Err(invalid(format!(
                     "a delay has at most {DELAY_MS_MAX} ms, which is a year"
+                )));
+            }
+            LockOutcome::Release(Some(delay))
+                if let Some(retention_ms) = self.retention_ms
+                    && delay.as_millis() >= u128::from(retention_ms) =>
+            {
+                return Err(invalid(format!(
+                    "the log would remove the record before the end of the delay, because it has \
+                     retention.ms={retention_ms}; choose a shorter delay, or keep the records longer"
                 )));
             }
             _ => {}

@@ -1,10 +1,14 @@
 //! The delayed records of a queue, by their due times. Each takes 16 bytes.
 
-use super::QueueTime;
+use super::failures::Suspicion;
 use super::stored::Parked;
+use super::{ActiveRecord, QueueTime};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
+
+/// The attempts fit into this many bits. In memory, the bits above them have the suspicion.
+const ATTEMPT_BITS: u16 = 14;
 
 type DueHeap = BinaryHeap<Reverse<(Parked, u64)>>;
 
@@ -17,7 +21,7 @@ pub(super) struct Delays {
 
 impl Delays {
     pub(super) fn add_until(&mut self, offset: u64, parked: Parked) {
-        self.by_wall.push(Reverse((parked, offset)));
+        push(&mut self.by_wall, parked, offset);
     }
 
     /// Returns the value to store.
@@ -25,28 +29,35 @@ impl Delays {
         &mut self,
         now: QueueTime,
         offset: u64,
-        attempts: u16,
+        ActiveRecord { attempts, suspicion, .. }: ActiveRecord,
         delay: Duration,
     ) -> Parked {
         // The current millisecond has partly passed.
         let delay_ms = delay.as_millis() as i64 + 1;
-        self.by_monotonic
-            .push(Reverse((Parked::delayed(now.monotonic_ms + delay_ms, attempts), offset)));
+        assert!(attempts < 1 << ATTEMPT_BITS, "the settings limit the attempts");
+        let marked = (suspicion as u16) << ATTEMPT_BITS | attempts;
+        push(&mut self.by_monotonic, Parked::delayed(now.monotonic_ms + delay_ms, marked), offset);
         Parked::delayed(now.wall.latest.0.saturating_add(delay_ms), attempts)
     }
 
-    /// Removes the record that has been due for longest. Returns its offset and its attempts.
-    pub(super) fn pop_due(&mut self, now: QueueTime) -> Option<(u64, u16)> {
+    /// Removes the record that has been due for longest. Returns it with its offset.
+    pub(super) fn pop_due(&mut self, now: QueueTime) -> Option<(u64, ActiveRecord)> {
         let [wall, monotonic] = self.waits_ms(now);
         let heap = if wall <= monotonic { &mut self.by_wall } else { &mut self.by_monotonic };
         if wall.min(monotonic) > 0 {
             return None;
         }
         let Reverse((parked, offset)) = heap.pop()?;
-        if heap.len() < heap.capacity() / 4 {
-            heap.shrink_to(2 * heap.len());
+        if heap.len() < heap.capacity() / 2 {
+            heap.shrink_to(heap.len() + heap.len() / 8);
         }
-        Some((offset, parked.attempts()))
+        let suspicion = match parked.attempts() >> ATTEMPT_BITS {
+            0 => Suspicion::None,
+            1 => Suspicion::Abandoned,
+            _ => Suspicion::FailedOnTrial,
+        };
+        let attempts = parked.attempts() % (1 << ATTEMPT_BITS);
+        Some((offset, ActiveRecord { attempts, suspicion, has_key: true, ..Default::default() }))
     }
 
     pub(super) fn time_to_next(&self, now: QueueTime) -> Option<Duration> {
@@ -75,4 +86,12 @@ impl Delays {
     pub(super) fn bytes(&self) -> usize {
         (self.by_wall.capacity() + self.by_monotonic.capacity()) * size_of::<(Parked, u64)>()
     }
+}
+
+/// A heap that doubled could take all the memory that is kept for other queues.
+fn push(heap: &mut DueHeap, parked: Parked, offset: u64) {
+    if heap.len() == heap.capacity() {
+        heap.reserve_exact(heap.len() / 8 + 4);
+    }
+    heap.push(Reverse((parked, offset)));
 }

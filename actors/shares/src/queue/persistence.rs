@@ -20,6 +20,9 @@ impl Queue {
         let mut queue = Queue {
             settings,
             is_memory_full: Default::default(),
+            retention_ms: None,
+            trusts_suspects: false,
+            expired_locks: Default::default(),
             next,
             active: BTreeMap::new(),
             available: BTreeSet::new(),
@@ -38,9 +41,10 @@ impl Queue {
         for run in &state.unfinished {
             for offset in run.offsets().filter(|offset| *offset < next) {
                 let phase = run.death.map_or(Phase::Available, Phase::Dying);
-                queue
-                    .active
-                    .insert(offset, ActiveRecord { phase, attempts: run.attempts, has_key: false });
+                queue.active.insert(
+                    offset,
+                    ActiveRecord { phase, attempts: run.attempts, ..Default::default() },
+                );
                 let set =
                     if run.death.is_some() { &mut queue.dying_saved } else { &mut queue.available };
                 set.insert(offset);
@@ -103,7 +107,7 @@ impl Queue {
 
     fn unfinished(&self) -> Vec<UnfinishedRun> {
         let mut runs: Vec<UnfinishedRun> = Vec::new();
-        for (&start, &ActiveRecord { phase, attempts, has_key }) in &self.active {
+        for (&start, &ActiveRecord { phase, attempts, has_key, .. }) in &self.active {
             let death = if let Phase::Dying(cause) = phase { Some(cause) } else { None };
             match runs.last_mut() {
                 _ if has_key && death.is_none() => {}

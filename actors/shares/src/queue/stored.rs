@@ -50,7 +50,7 @@ pub(crate) enum DeathCause {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct QueueCounts {
     pub(crate) dead_letters: u64,
-    /// Records that have failed while the group had no log for dead letters.
+    /// Dead records that are lost, because the group had no log for dead letters.
     pub(crate) dropped: u64,
     /// Unfinished offsets that the log has removed.
     pub(crate) expired: u64,

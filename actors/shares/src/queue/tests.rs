@@ -52,6 +52,18 @@ struct History {
 }
 
 impl History {
+    fn new(seed: u64, settings: ShareSettings) -> History {
+        History {
+            random: SeededRandom::new(seed),
+            now_ms: 1,
+            records: Vec::new(),
+            log_start: 0,
+            shard: TestShard::new(),
+            queue: Queue::load(settings, &Default::default(), 0),
+            position: WritePosition::default(),
+        }
+    }
+
     fn now(&self) -> QueueTime {
         time(self.now_ms)
     }
@@ -118,13 +130,13 @@ impl History {
                     self.queue.remove_absent(now, offer.offset..offer.offset + 1);
                 }
                 (Some(offer), _) => break offer.offset,
-                (None, Some(record)) if self.queue.may_read() => match record {
+                (None, Some(record)) if self.queue.read_obstacle().is_none() => match record {
                     ModelRecord { is_absent: true, .. } => self.queue.skip_to(next + 1),
                     ModelRecord { is_invalid: true, .. } => {
-                        self.queue.add(now, next, Schedule::Never(DeathCause::TimeInvalid))
+                        self.queue.add(next, Schedule::Never(DeathCause::TimeInvalid))
                     }
-                    _ if record.due_ms <= self.now_ms => self.queue.add(now, next, Schedule::Now),
-                    _ => self.queue.add(now, next, Schedule::At(time(record.due_ms).wall.latest.0)),
+                    _ if record.due_ms <= self.now_ms => self.queue.add(next, Schedule::Now),
+                    _ => self.queue.add(next, Schedule::At(time(record.due_ms).wall.latest.0)),
                 },
                 _ => return None,
             }
@@ -266,20 +278,7 @@ impl History {
 #[test]
 fn random_histories_keep_the_invariant() {
     for seed in pyralog_effort::seeds(150, 3_000, 50_000) {
-        let (random, queue) = (
-            SeededRandom::new(seed),
-            Queue::load(settings(seed % 2 * 200), &Default::default(), 0),
-        );
-        let (shard, position) = (TestShard::new(), WritePosition::default());
-        let mut history = History {
-            random,
-            now_ms: 1,
-            records: Vec::new(),
-            log_start: 0,
-            shard,
-            queue,
-            position,
-        };
+        let mut history = History::new(seed, settings(seed % 2 * 200));
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             history.load(0);
             (0..600).for_each(|_| history.step());
@@ -297,7 +296,7 @@ fn one_slow_record_blocks_no_other_and_a_failing_one_comes_alone() {
         queue.acknowledge(now, &[(owner, Acknowledgement { offsets: offset..=offset, outcome })])
     };
     for offset in 0..100 {
-        queue.add(now, offset, Schedule::Now);
+        queue.add(offset, Schedule::Now);
         queue.lock(now, queue.offer().unwrap().offset, owner);
         assert!(offset == 0 || end(&mut queue, offset, LockOutcome::Accept).is_ok());
     }
@@ -307,7 +306,71 @@ fn one_slow_record_blocks_no_other_and_a_failing_one_comes_alone() {
         assert_eq!(queue.lock(now, offer.offset, owner), attempt);
         offer.is_alone
     });
-    assert_eq!(alone, [false, true, true]);
+    assert_eq!(alone, [false, false, true]);
+}
+
+/// Works through 500 records in takes of 100. The worker fails a whole take if `fails` says so, which gets the number
+/// of the take and its offsets. Returns the size of each take, and the dead offsets.
+fn work_off(is_abandoned: bool, fails: impl Fn(usize, &[u64]) -> bool) -> (Vec<usize>, Vec<u64>) {
+    let (settings, owner) = (ShareSettings::parse(&given(&[])).unwrap(), LockOwner(1));
+    let (mut queue, mut sizes) = (Queue::load(settings, &Default::default(), 0), Vec::new());
+    (0..500).for_each(|offset| queue.add(offset, Schedule::Now));
+    for now in (0..10).map(|minute| time(minute * 60_000)) {
+        queue.advance(now);
+        while let Some(first) = queue.offer() {
+            let mut taken = Vec::new();
+            while let Some(offer) = queue.offer()
+                && (taken.is_empty() || !first.is_alone && !offer.is_alone && taken.len() < 100)
+            {
+                queue.lock(now, offer.offset, owner);
+                taken.push(offer.offset);
+            }
+            let has_failed = fails(sizes.len(), &taken);
+            sizes.push(taken.len());
+            if has_failed && is_abandoned {
+                queue.release_all(now, owner);
+                continue;
+            }
+            let outcome = if has_failed { LockOutcome::Release(None) } else { LockOutcome::Accept };
+            let end = |at: &u64| (owner, Acknowledgement { offsets: *at..=*at, outcome });
+            queue.acknowledge(now, &Vec::from_iter(taken.iter().map(end))).unwrap();
+        }
+    }
+    assert_eq!((queue.active.len(), queue.delayed()), (0, 0));
+    (sizes, queue.dead)
+}
+
+#[test]
+fn a_record_that_fails_each_take_kills_no_other() {
+    for (is_abandoned, poison) in [(false, 0), (false, 250), (true, 0), (true, 250)] {
+        assert_eq!(work_off(is_abandoned, |_, taken| taken.contains(&poison)).1, [poison]);
+    }
+}
+
+#[test]
+fn abandoned_records_come_together_after_one_has_succeeded() {
+    let (sizes, dead) = work_off(true, |take, _| take < 5 + 500);
+    assert_eq!((&sizes[505..], &dead[..]), (&[1, 100, 100, 100, 100, 99][..], &[][..]));
+}
+
+#[test]
+fn a_dead_record_without_a_letter_outlasts_any_crash_in_its_write() {
+    for kept in 0..=2 {
+        let (settings, owner) = (ShareSettings::parse(&given(&[])).unwrap(), LockOwner(1));
+        let mut history = History::new(0, settings);
+        history.load(0);
+        let queue = &mut history.queue;
+        queue.add(0, Schedule::Now);
+        queue.lock(time(0), 0, owner);
+        let rejection = Acknowledgement { offsets: 0..=0, outcome: LockOutcome::Reject };
+        queue.acknowledge(time(0), &[(owner, rejection)]).unwrap();
+        let before = history.shard.log.len();
+        history.write(true);
+        history.shard.fail_over(before + kept);
+        history.load(u64::MAX);
+        let expected = if kept == 2 { (1, 1) } else { (0, 0) };
+        assert_eq!((history.queue.next(), history.queue.retry()), expected);
+    }
 }
 
 #[test]
@@ -315,8 +378,8 @@ fn a_step_of_the_wall_clock_changes_no_backoff_and_makes_no_record_early() {
     let (mut queue, owner) = (Queue::load(settings(100), &Default::default(), 0), LockOwner(1));
     let doubted =
         |ms| QueueTime { wall: time(ms).wall.including(time(3_600_000).wall.latest), ..time(ms) };
-    queue.add(time(0), 0, Schedule::At(time(60_000).wall.latest.0));
-    queue.add(time(0), 1, Schedule::Now);
+    queue.add(0, Schedule::At(time(60_000).wall.latest.0));
+    queue.add(1, Schedule::Now);
     queue.lock(time(0), 1, owner);
     queue.release_all(doubted(0), owner);
     let offers = [100, 101].map(|ms| {

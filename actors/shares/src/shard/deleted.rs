@@ -25,8 +25,8 @@ enum Cleanup {
 }
 
 impl ShardState {
-    /// Deletes the queues whose partitions have been deleted for this long. While the memory is full, it evicts those with
-    /// delayed records.
+    /// Deletes the queues whose partitions have been deleted for this long. While the memory is full, it evicts those whose
+    /// delayed records exceed their fair share.
     pub(crate) fn forget_deleted(
         &mut self,
         now: QueueTime,
@@ -42,7 +42,7 @@ impl ShardState {
             self.deleted_since_ms.insert(generation, since_ms);
             let cleanup = if now.monotonic_ms - since_ms >= delay_ms {
                 Cleanup::Delete
-            } else if self.is_memory_full.unfinished && self.parked.has_delayed(generation) {
+            } else if self.parked.is_memory_full(generation).unfinished {
                 tracing::warn!(
                     log = queue.log,
                     partition = queue.partition,

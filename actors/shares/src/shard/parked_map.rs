@@ -1,5 +1,6 @@
 //! The parked records of one queue, by offset. They are in sorted pages, which take half the memory of a `BTreeMap`.
 
+use crate::memory::PerBudget;
 use crate::queue::stored::Parked;
 
 /// A longer page is split. A shorter one joins its neighbour, if it has one.
@@ -8,7 +9,7 @@ const PAGE_LENGTH_MIN: usize = PAGE_LENGTH_MAX / 4;
 /// The most unused entries of a page.
 const SPARE_MAX: usize = 16;
 /// The most memory of a record in a large map: 16 bytes, and its share of the shortest page.
-pub(super) const PARKED_BYTES: usize = 21;
+const PARKED_BYTES: usize = 21;
 
 type Page = Vec<(u64, Parked)>;
 
@@ -16,6 +17,7 @@ type Page = Vec<(u64, Parked)>;
 pub(super) struct ParkedMap {
     /// The offsets ascend through all pages. No page is empty.
     pages: Vec<Page>,
+    bytes: PerBudget<usize>,
 }
 
 impl ParkedMap {
@@ -29,8 +31,18 @@ impl ParkedMap {
         entries.skip_while(move |(offset, _)| *offset < from)
     }
 
+    pub(super) fn bytes(&self) -> PerBudget<usize> {
+        self.bytes
+    }
+
     /// `None` removes the record. Returns its previous value.
     pub(super) fn set(&mut self, offset: u64, parked: Option<Parked>) -> Option<Parked> {
+        let old = self.replace(offset, parked);
+        count_change(&mut self.bytes, old, parked);
+        old
+    }
+
+    fn replace(&mut self, offset: u64, parked: Option<Parked>) -> Option<Parked> {
         let at = self.page_of(offset);
         let Some(page) = self.pages.get_mut(at) else {
             self.pages.extend(parked.map(|it| vec![(offset, it)]));
@@ -76,6 +88,15 @@ impl ParkedMap {
             *page = page.to_vec();
         }
     }
+}
+
+/// Updates a sum of memory after a record has changed.
+pub(super) fn count_change(bytes: &mut PerBudget<usize>, old: Option<Parked>, new: Option<Parked>) {
+    let dead = |parked: Option<Parked>| usize::from(parked == Some(Parked::DEAD)) * PARKED_BYTES;
+    let delayed =
+        |parked: Option<Parked>| usize::from(parked.is_some()) * PARKED_BYTES - dead(parked);
+    bytes.unfinished = bytes.unfinished + delayed(new) - delayed(old);
+    bytes.dead = bytes.dead + dead(new) - dead(old);
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
 //! The stored queues of a shard: their loads, their fenced writes, and their parked records.
 
-use super::parked_map::{PARKED_BYTES, ParkedMap};
+use super::parked_map::{ParkedMap, count_change};
 use super::records::{QueueGeneration, StateKey, StateRecord, StoredQueue, WritePosition};
 use super::requests::{QueueReport, QueueRequest, ShardReply};
 use super::state::{ShardState, does_not_read};
-use crate::memory::PerBudget;
+use crate::memory::{FairShare, PerBudget};
 use crate::queue::QueueTime;
 use crate::queue::stored::{Parked, QueueState};
 use pyralog_bugs::ClusterBug;
@@ -24,18 +24,14 @@ pub(super) struct ParkedKeys {
     /// The generations without a queue. Their keys are deleted in the background.
     abandoned: Vec<QueueGeneration>,
     pub(super) last_generation: QueueGeneration,
-    count: usize,
-    dead: usize,
+    bytes: PerBudget<usize>,
+    pub(super) fair_share: FairShare,
 }
 
 impl ParkedKeys {
     pub(super) fn set(&mut self, generation: QueueGeneration, offset: u64, parked: Option<Parked>) {
         let keys = self.by_generation.entry(generation).or_default();
-        let old = keys.set(offset, parked);
-        self.count += usize::from(parked.is_some());
-        self.count -= usize::from(old.is_some());
-        self.dead += usize::from(parked == Some(Parked::DEAD));
-        self.dead -= usize::from(old == Some(Parked::DEAD));
+        count_change(&mut self.bytes, keys.set(offset, parked), parked);
         if keys.is_empty() {
             self.by_generation.remove(&generation);
         }
@@ -45,8 +41,10 @@ impl ParkedKeys {
         self.abandoned.extend(self.by_generation.contains_key(&generation).then_some(generation));
     }
 
-    pub(super) fn has_delayed(&self, generation: QueueGeneration) -> bool {
-        self.of(generation, 0).any(|(_, parked)| parked != Parked::DEAD)
+    /// Where a queue holds more than its fair share.
+    pub(super) fn is_memory_full(&self, generation: QueueGeneration) -> PerBudget<bool> {
+        let bytes = self.by_generation.get(&generation).map(ParkedMap::bytes);
+        self.fair_share.is_exceeded_by(bytes.unwrap_or_default())
     }
 
     fn of(&self, generation: QueueGeneration, from: u64) -> impl Iterator<Item = (u64, Parked)> {
@@ -117,10 +115,11 @@ impl ParkedKeys {
 
 impl ShardState {
     pub(crate) fn bytes(&self) -> PerBudget<usize> {
-        PerBudget {
-            unfinished: (self.parked.count - self.parked.dead) * PARKED_BYTES,
-            dead: self.parked.dead * PARKED_BYTES,
-        }
+        self.parked.bytes
+    }
+
+    pub(crate) fn set_fair_share(&mut self, share: FairShare) {
+        self.parked.fair_share = share;
     }
 
     /// Deletes some keys of deleted or reset queues.
@@ -220,7 +219,7 @@ impl ShardState {
         let group = self.groups.get_mut(name).ok_or_else(fenced)?;
         let queue =
             group.logs.get_mut(&log).and_then(|it| it.get_mut(&partition)).ok_or_else(fenced)?;
-        let is_memory_full = self.is_memory_full;
+        let is_memory_full = self.parked.is_memory_full(queue.generation);
         match request {
             QueueRequest::Load { writer, .. } => {
                 queue.position.writer = writer;
@@ -266,6 +265,7 @@ impl ShardState {
                     queue.state = state;
                 }
                 self.unsaved.push(record_of(name, &log, partition, queue));
+                let is_memory_full = self.parked.is_memory_full(queue.generation);
                 Ok(ShardReply::Written { is_memory_full })
             }
             _ => Err(fenced()),

@@ -9,7 +9,6 @@ use super::queues::{LogQueues, ParkedKeys};
 use super::records::{QueueGeneration, StateKey, StateRecord, StoredShareGroup};
 use super::requests::{GroupReport, GroupRequest, ShardReply, ShardRequest};
 use crate::admin::SettingChanges;
-use crate::memory::PerBudget;
 use crate::queue::QueueTime;
 use crate::queue::stored::QueueState;
 use crate::settings::{DEAD_LOG_KEY, ShareSettings, invalid};
@@ -39,7 +38,6 @@ pub(crate) struct ShardState {
     pub(super) earlier: EarlierQueues,
     pub(super) parked: ParkedKeys,
     pub(super) loaded_ms: i64,
-    pub(crate) is_memory_full: PerBudget<bool>,
     /// Since when the partitions of these queues are known to be deleted.
     pub(super) deleted_since_ms: BTreeMap<QueueGeneration, i64>,
     pub(crate) unsaved: Vec<StateRecord>,

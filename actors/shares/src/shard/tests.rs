@@ -244,7 +244,7 @@ fn a_full_memory_evicts_only_queues_with_delayed_records_and_remembers_that() {
         if is_earlier {
             shard.queue(QueueRequest::Switch { position, to: None }).unwrap();
         }
-        shard.state.is_memory_full.unfinished = true;
+        shard.state.parked.fair_share.unfinished = Some(0);
         shard.state.forget_deleted(time(0), 10, |it| it.state.next > 0);
         shard.log.append(&mut shard.state.unsaved);
         shard.fail_over(usize::MAX);

@@ -3,6 +3,7 @@
 //! Resets one log, or all logs with committed offsets. With several logs, each request is first
 //! sent as a dry run, so that an invalid position changes nothing.
 
+use super::share::discarded_text;
 use crate::client::{ApiClient, Resource, block_on};
 use crate::flags::{ApiFlags, parse_unix_ms};
 use clap::Args;
@@ -141,13 +142,17 @@ fn describe(responses: &[ResetOffsetsResponse], dry_run: bool) -> String {
     if responses.is_empty() {
         return "the group has no committed offsets; name a log with --log".to_owned();
     }
-    let row = |log: &str, ResetPartition { partition, before, after }: &ResetPartition| {
+    let row = |log: &str, ResetPartition { partition, before, after, .. }: &ResetPartition| {
         vec![log.to_owned(), partition.to_string(), or_dash(*before), after.to_string()]
     };
     let rows = responses.iter().flat_map(|response| {
         response.partitions.iter().map(|partition| row(&response.log, partition))
     });
-    let table = table(&["log", "partition", "before", "after"], &[1, 2, 3], rows);
+    let mut table = table(&["log", "partition", "before", "after"], &[1, 2, 3], rows);
+    let partitions = responses.iter().flat_map(|response| &response.partitions);
+    if let Some(lost) = discarded_text(partitions.filter_map(|partition| partition.discarded)) {
+        table += &format!("\n\nthe reset discards {lost}");
+    }
     match dry_run {
         true => table + "\n\nnothing was changed; omit --dry-run to commit these offsets",
         false => table,

@@ -4,8 +4,8 @@ use crate::client::{Resource, block_on};
 use crate::flags::{ApiFlags, parse_duration_ms, parse_key_value};
 use clap::Args;
 use pyralog_api::{
-    AlterShareGroupRequest, CreateShareGroupRequest, EmptyRequest, GroupDetails, RetryResponse,
-    ShareGroupDetails, SharePartition,
+    AlterShareGroupRequest, CreateShareGroupRequest, DiscardedRecords, EmptyRequest, GroupDetails,
+    RetryResponse, ShareGroupDetails, SharePartition,
 };
 use pyralog_text::failure::Failure;
 use pyralog_text::output::{or_dash, table};
@@ -20,7 +20,7 @@ pub struct CreateArguments {
     /// Create a share group: a work queue. A consumer group needs no creation
     #[arg(long, required = true)]
     share: bool,
-    /// Begin in this log now. In other logs the group begins when a worker first asks
+    /// Begin in this log now, not when a worker first asks. --from latest needs it
     #[arg(long = "log", value_name = "LOG")]
     logs: Vec<String>,
     #[command(flatten)]
@@ -53,10 +53,10 @@ struct SettingFlags {
     /// The attempts for a record [default: 5]
     #[arg(long, value_name = "N")]
     attempts: Option<u32>,
-    /// The delay after a failed attempt: 10s, or 1s..5m for one that doubles [default: none]
+    /// The delay after a failed attempt: 10s, or 1s..5m for one that doubles [default: 1s..5m]
     #[arg(long, value_name = "TIME[..TIME]", value_parser = parse_backoff)]
     backoff: Option<(u64, u64)>,
-    /// The log for records that have failed. The first one creates it [default: they are dropped]
+    /// The log for copies of dead records. The first one creates it [default: none]
     #[arg(long, value_name = "LOG")]
     dead_letters: Option<String>,
     /// Offer no record before the time in its header pyralog.deliver.at
@@ -113,6 +113,26 @@ pub fn retry(name: &str, api: &ApiFlags) -> Result<(), Failure> {
     let response: RetryResponse =
         client.run(Resource::Group, name, client.post(&path, &EmptyRequest {}))?;
     api.print(&response, || format!("dead records that {name} offers again: {}", response.retried))
+}
+
+/// Sums what a reset or a deletion discards. `None` if that is nothing.
+pub fn discarded_text(partitions: impl Iterator<Item = DiscardedRecords>) -> Option<String> {
+    let [waiting, delayed, dead] = partitions.fold([0; 3], |[waiting, delayed, dead], it| {
+        [waiting + it.waiting, delayed + it.delayed, dead + it.dead]
+    });
+    (waiting + delayed + dead > 0)
+        .then(|| format!("{waiting} waiting, {delayed} delayed and {dead} dead records"))
+}
+
+/// What the deletion of a group discards.
+pub fn unfinished_text(group: &ShareGroupDetails) -> Option<String> {
+    let text = discarded_text(group.partitions.iter().map(|it| DiscardedRecords {
+        waiting: it.waiting.unwrap_or(0) + it.locked,
+        delayed: it.delayed,
+        dead: it.dead + it.dying,
+    }))?;
+    let is_partial = group.partitions.iter().any(|it| it.waiting.is_none());
+    Some(if is_partial { format!("at least {text}") } else { text })
 }
 
 /// The settings, the partitions and their problems.

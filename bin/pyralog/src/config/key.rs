@@ -199,7 +199,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("actor_idle_timeout", ValueKind::Duration, "60s", "How long a keyed or durable actor stays in memory without a message."),
     pyramid("mirror_sources_dir", ValueKind::Path, "", "Folder with a file `NAME.properties` for the source of each mirror. Each new connection reads the file."),
     pyramid("mirror_memory", ValueKind::Bytes, "128MiB", "Maximum memory for the records that mirrors have fetched and not stored yet."),
-    pyramid("share_memory", ValueKind::Bytes, "128MiB", "Maximum memory for the locked, delayed and dead records of share groups, and for the records that they have read. A delayed record takes about 40 bytes."),
+    pyramid("share_memory", ValueKind::Bytes, "128MiB", "Maximum memory for the locked, delayed and dead records of share groups, and for the records that they have read. A delayed record takes about 40 bytes. The running partitions of groups, at 26 KiB each, may take as much again, and so may the responses to workers over HTTP."),
     pyramid("outbound_hosts", ValueKind::Services, "", "Hosts to which durable actors may send HTTP requests, each as `HOST` or `HOST:PORT`. Without a port, 80 and 443 are allowed."),
     pyramid("outbound_secrets_file", ValueKind::Path, "", "TOML file with secrets for the headers of those requests, by host. It is read for each attempt."),
     pyramid("group_rebalance_delay", ValueKind::Duration, "500ms", "How long the first member of an empty consumer group waits for more members before the first rebalance."),

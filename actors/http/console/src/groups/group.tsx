@@ -11,7 +11,7 @@ import { Card, Facts, Page, State } from "../parts/layout";
 import { Loaded } from "../parts/states";
 import { Table } from "../parts/table";
 import { short, sum, visible } from "../text/format";
-import { Queues, RetryButton } from "./queues";
+import { lostWithGroup, Queues, RetryButton } from "./queues";
 import { ResetForm } from "./reset";
 
 interface Observed extends Group {
@@ -99,7 +99,12 @@ export function GroupView({ name }: { name: string }): VNode {
   const remove = (): Promise<void> => request(address, { method: "DELETE" }).then(() => go("#/groups"));
   const actions = polled.data && (
     <>
-      <DeleteButton noun="group" name={name} loses="its offsets" run={remove} />
+      <DeleteButton
+        noun="group"
+        name={name}
+        loses={polled.data.share ? lostWithGroup(polled.data.share) : "its offsets"}
+        run={remove}
+      />
       {polled.data.share && <RetryButton group={polled.data.share} onRetry={polled.refresh} />}
       <DialogButton title="Reset offsets" isPrimary>
         <ResetForm group={polled.data} onReset={polled.refresh} />

@@ -6,7 +6,32 @@ import { path, request } from "../api/requests";
 import { closeDialog, DialogButton, Form } from "../parts/forms";
 import { Card } from "../parts/layout";
 import { Table } from "../parts/table";
-import { sum, visible } from "../text/format";
+import { sum, visible, whole } from "../text/format";
+
+/** The records that a reset or a deletion takes from a queue. */
+export type Discarded = Record<"waiting" | "delayed" | "dead", number>;
+
+/** It is empty if nothing is discarded. */
+export function discardedText(partitions: Discarded[]): string {
+  const total = (kind: keyof Discarded): number => sum(partitions.map((one) => one[kind]));
+  const [waiting, delayed, dead] = [total("waiting"), total("delayed"), total("dead")];
+  return waiting + delayed + dead
+    ? `${whole(waiting)} waiting, ${whole(delayed)} delayed and ${whole(dead)} dead records`
+    : "";
+}
+
+/** What the deletion of a share group discards. */
+export function lostWithGroup({ partitions }: ShareGroup): string {
+  const lost = discardedText(
+    partitions.map(({ waiting, locked, delayed, dead, dying }) => ({
+      waiting: (waiting ?? 0) + locked,
+      delayed,
+      dead: dead + dying,
+    })),
+  );
+  const bound = partitions.some(({ waiting }) => waiting === null) ? "at least " : "";
+  return `its settings, its offsets${lost && `, and ${bound}${lost}`}`;
+}
 
 export function Queues({ partitions, settings, settings_hidden }: ShareGroup): VNode {
   const problems = partitions.filter(({ problem }) => problem);

@@ -8,10 +8,11 @@ import { closeDialog, type Fields, Form } from "../parts/forms";
 import { Empty } from "../parts/states";
 import { Table } from "../parts/table";
 import { parseTime } from "../text/format";
+import { type Discarded, discardedText } from "./queues";
 
 interface Preview {
   body: { log: string };
-  partitions: { partition: number; before: number | null; after: number }[];
+  partitions: { partition: number; before: number | null; after: number; discarded?: Discarded }[];
 }
 
 const focus = (element: HTMLElement | null): void => element?.focus();
@@ -28,6 +29,7 @@ export function ResetForm({ group, onReset }: { group: Group; onReset: () => voi
   if (group.members.length)
     return <Empty text="Stop the consumers of this group first. They would overwrite the new offsets." />;
   if (preview) {
+    const lost = discardedText(preview.partitions.flatMap(({ discarded }) => discarded ?? []));
     return (
       <Form
         key="confirm"
@@ -38,6 +40,7 @@ export function ResetForm({ group, onReset }: { group: Group; onReset: () => voi
         <p ref={focus} tabIndex={-1}>
           The group will skip records of <code>{preview.body.log}</code>, or read them again. Its current
           offsets are not kept.
+          {lost && <strong>{` It discards ${lost}.`}</strong>}
           {kind !== "earliest" &&
             " A reset to the end also skips the records that arrive before you confirm."}
         </p>

@@ -120,7 +120,9 @@ async fn a_bad_acknowledgement_changes_nothing_and_a_closed_connection_releases_
     }
     assert_eq!(first.fetch(3, &[(1, 3, &[1, 2, 3])]).await, (0, 0, vec![(2, 2, 2)]));
     drop(second);
-    assert_eq!(first.fetch(3, &[]).await, (0, 0, vec![(4, 5, 2)]));
+    // Either record may have killed its worker.
+    assert_eq!(first.fetch(3, &[]).await, (0, 0, vec![(4, 4, 2)]));
+    assert_eq!(first.fetch(3, &[]).await, (0, 0, vec![(5, 5, 2)]));
     first.epoch += 1;
     assert_eq!(first.fetch(0, &[]).await.0, 123);
     first.client = harness.connect().await;

@@ -42,7 +42,7 @@ fn dead_jobs_stay_without_a_log_for_letters() {
         assert_eq!(cluster.delete_records("jobs", 0, 1), Ok(1));
         assert!(cluster.run(&["group", "retry", "g"]).contains("again: 2"));
         assert_eq!(group.accept(2), ["failed", "rejected"]);
-        assert_warning(&cluster, "their logs have removed: 1");
+        assert_warning(&cluster, "has lost failed records that had no dead letters: 1");
         assert_eq!(group.counts(["dead", "dropped"]), [0, 1].map(Some));
         assert!(!warnings(&cluster).contains("group retry"));
     });

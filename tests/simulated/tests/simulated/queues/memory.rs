@@ -202,7 +202,7 @@ fn running_queues_count_against_the_memory_and_idle_ones_make_room() {
         cluster.log("wide").create_with(&[], json!({ "partitions": 40 }));
         cluster.log("jobs").create(&[]);
         let group = Group::of(&cluster).create(&["--log=wide", "--log=jobs"]);
-        assert!(Group::named(&cluster, "g", "wide").take().is_empty());
+        assert!(is_overloaded(&Group::named(&cluster, "g", "wide").try_take(1, Duration::ZERO)));
         cluster.produce("jobs", ["a"]);
         assert!(is_overloaded(&group.try_take(1, Duration::ZERO)));
         assert_warning(&cluster, "raise share_memory");
