@@ -5,9 +5,9 @@
 The new release plans for eight cores, so it asks for several streams. Then each Pyramid gets a disk.
 Fails if a record is lost, doubled or reordered, or if a partition acknowledges nothing for a second.
 A schema above 64 KiB must be refused until the last node is upgraded.
+A queue must keep its delayed and dead jobs, and work at each node after each step.
 """
 
-import json
 import sys
 import tempfile
 import threading
@@ -16,6 +16,7 @@ from functools import partial
 from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
+from queues.upgrade import check_queue, check_upgraded_queue, prepare_queue
 from scenario.checks import TIMEOUT_S, wait_until
 from scenario.cluster import three_pyramids
 from scenario.node import Node
@@ -95,34 +96,6 @@ def create_wide_log(pyramid: Node) -> Response:
     return pyramid.send("POST", "/v1/logs", {"name": "survey", "schema": columns})
 
 
-def leaders(pyramid: Node) -> list[str]:
-    def all_known() -> list[str] | None:
-        names = [one["leader"] for one in pyramid.request(f"/v1/logs/{LOG}")["partitions"]]
-        return names if all(names) else None
-
-    return wait_until(all_known, "the leaders")
-
-
-def finish_job(pyramid: Node) -> bool:
-    """Returns false if the lock has ended with its leader. Partitions return to a restarted node."""
-    before = leaders(pyramid)
-    [job] = pyramid.request("/v1/groups/workers/take", {"log": LOG, "wait_ms": 10_000})["records"]
-    body = {"receipts": [job["receipt"]]}
-    response = json.loads(pyramid.send("POST", "/v1/groups/workers/accept", body).body)
-    if response == {"acknowledged": 1}:
-        return True
-    assert response["error"]["code"] in ("lock-lost", "timeout"), response
-    assert leaders(pyramid)[job["partition"]] != before[job["partition"]], response
-    return False
-
-
-def check_share_group(pyramids: list[Node]) -> None:
-    """The wide log has shown that the cluster has its feature level."""
-    pyramids[0].run("group", "create", "workers", "--share")
-    for pyramid in pyramids:
-        wait_until(partial(finish_job, pyramid), f"a job on {pyramid.name}")
-
-
 def check_new_disks(pyramids: list[Node]) -> None:
     pyramids[0].request("/v1/logs", {"name": "later", "partitions": PARTITIONS})
     for pyramid in pyramids:
@@ -134,6 +107,7 @@ def main(earlier: str, binary: str) -> None:
     with tempfile.TemporaryDirectory() as folder, three_pyramids(earlier, folder) as pyramids:
         pyramids[0].request("/v1/logs", {"name": LOG, "partitions": PARTITIONS})
         prepare(pyramids[0])
+        prepare_queue(pyramids[0])
         servers = ",".join(pyramid.kafka for pyramid in pyramids)
         load = Load(servers)
         load.start()
@@ -141,13 +115,14 @@ def main(earlier: str, binary: str) -> None:
         gaps_s = [upgrade(pyramids[0].obelisks[0], binary, load)]
         for pyramid in pyramids:
             check_readers(pyramids, ["plain"])
+            check_queue(pyramids)
             if pyramid is not pyramids[0]:
                 refusal = create_wide_log(pyramids[0])
                 assert b"feature level 8" in refusal.body, refusal
             gaps_s.append(upgrade(pyramid, binary, load))
         assert (created := create_wide_log(pyramids[0])).status < 300, created
         check_upgraded_cluster(pyramids)
-        check_share_group(pyramids)
+        check_upgraded_queue(pyramids)
         for pyramid in pyramids:
             pyramid.flags.append(f"--disks={pyramid.data}-disk")
             gaps_s.append(upgrade(pyramid, binary, load))

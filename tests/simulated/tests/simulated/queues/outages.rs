@@ -62,14 +62,15 @@ fn scheduled_jobs_are_on_time_after_their_node_was_off() {
 
 #[test]
 fn a_due_job_behind_many_scheduled_ones_comes_with_the_first_take() {
-    /// A queue stores its delayed records before it reads more than 50,000.
-    const SCHEDULED: usize = 51_000;
+    /// A queue reads 50,000 delayed records while it stores the first ones.
+    const SCHEDULED: usize = 60_000;
     simulate(|| {
         let cluster = Cluster::plan().start();
         cluster.log("jobs").create(&[]);
         let group = Group::of(&cluster).create(&["--scheduled"]);
         schedule(&cluster, "jobs", &vec![""; SCHEDULED], now_ms() + HOUR_MS);
         cluster.produce("jobs", ["due"]);
+        disks().set_sync_delay(&cluster.data_dir("pyramid-1"), 200 * MILLISECOND);
         assert_eq!(values(&group.take()), ["due"]);
     });
 }
