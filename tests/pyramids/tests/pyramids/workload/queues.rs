@@ -18,8 +18,7 @@ const GROUP: &str = "workers";
 const LOG: &str = "events";
 const TIMEOUT: Duration = Duration::from_secs(8);
 const WORKERS: usize = 3;
-const SETTINGS: [(&str, &str); 5] = [
-    ("share.auto.offset.reset", "earliest"),
+const SETTINGS: [(&str, &str); 4] = [
     ("share.record.lock.duration.ms", "1500"),
     ("share.delivery.count.limit", "10000"),
     ("pyralog.backoff.ms", "100"),
