@@ -3,6 +3,7 @@
 
 mod reads;
 mod restores;
+mod rollbacks;
 mod storage;
 
 use pyralog_simulated::simulate;
