@@ -21,6 +21,7 @@ mod assignments;
 mod calls;
 mod circle;
 mod controller;
+mod crashes;
 mod hand_over;
 mod idle;
 mod leaders;
@@ -95,6 +96,8 @@ pub struct CirclesArguments {
     pub clock: Arc<dyn Clock>,
     /// The file for the Raft groups of this node's circles. It is created with the first circle.
     pub file: PathBuf,
+    /// The node has not crashed since it had this boot number on its links. 0 if it has never crashed.
+    pub intact_since: BootNumber,
     /// Whether the data directory can be written.
     pub health: HealthLatch,
     /// The links to other nodes.
@@ -251,7 +254,10 @@ impl Circles {
     }
 
     /// Sends a report to the controller of the partition.
-    pub(crate) fn report(&self, partition: PartitionId, report: Report) {
+    pub(crate) fn report(&self, partition: PartitionId, mut report: Report) {
+        if let Report::Sealed(sealed) = &mut report {
+            sealed.has_crashed = self.has_crashed_since_in_sync(partition);
+        }
         if let Some(circle) = self.acting_circle(partition) {
             circle.outbox.extend([MemberReport { partition, from: self.0.store, report }]);
         }

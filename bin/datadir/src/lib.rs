@@ -116,6 +116,10 @@ impl DataDirectory {
             remove_epoch_floors(&*disk, path)?;
         }
         node.boot = BootNumber(node.boot.0 + 1);
+        // A copy can be older than its original, also after a clean stop.
+        if !was_clean || node.number.is_some() && !was_accepted_here {
+            node.intact_since = node.boot;
+        }
         node.clean = false;
         node.write(&*disk, path)?;
         let path = path.to_owned();

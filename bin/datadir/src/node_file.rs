@@ -7,6 +7,7 @@
 //! name = "pyramid-1"     # name of the node
 //! number = 1             # number of the node; absent until it is registered
 //! store_id = "4567…"     # 128 random bits, created with this directory
+//! # The node has not crashed since start 9.
 //! boot = 12              # incremented durably at each start
 //! clean = false          # true between a clean shutdown and the next start
 //! start_tokens = ["89…"] # secrets that distinguish this directory from a copy:
@@ -42,6 +43,8 @@ pub(super) const fn format_version(level: FeatureLevel) -> u32 {
 pub(super) const NAME: &str = "node.toml";
 /// Earlier releases refuse an unknown field. They accept a comment, and their start removes it.
 const EPOCH_FLOORS_LINE: &str = "# The last start has kept pyramid/epoch-floors current.";
+/// Begins the comment with `intact_since`.
+const INTACT_SINCE_PREFIX: &str = "# The node has not crashed since start ";
 
 /// Maximum number of unanswered start tokens.
 const START_TOKENS_MAX: usize = 16;
@@ -61,6 +64,9 @@ pub struct NodeFile {
     pub store: StoreId,
     /// Number of starts.
     pub boot: BootNumber,
+    /// The last start that followed a crash, or found the directory to be a copy. The files may have gone back before
+    /// it. 0 if there was none.
+    pub intact_since: BootNumber,
     /// True between a clean shutdown and the next start.
     pub clean: bool,
     /// The last token that the cluster accepted, and all tokens sent after it.
@@ -111,6 +117,7 @@ impl NodeFile {
             number: None,
             store,
             boot: BootNumber(0),
+            intact_since: BootNumber(0),
             clean: true,
             start_tokens: Vec::new(),
             accepted_here: Some(false),
@@ -186,6 +193,9 @@ impl NodeFile {
         let tokens = written.start_tokens.iter().map(|text| u128::from_str_radix(text, 16));
         let is_this =
             |identity_text: String| file_identity(&path).is_ok_and(|found| found == identity_text);
+        let intact_since = text.lines().find_map(|line| {
+            line.strip_prefix(INTACT_SINCE_PREFIX)?.strip_suffix('.')?.parse().ok()
+        });
         Ok(Some(NodeFile {
             format_version: written.format_version.max(format_version(FeatureLevel::FIRST)),
             accepted_here: written.file_identity.map(is_this),
@@ -198,6 +208,7 @@ impl NodeFile {
             number: written.number.map(NodeNumber),
             store: written.store_id.parse().map_err(identity)?,
             boot: BootNumber(written.boot),
+            intact_since: BootNumber(intact_since.unwrap_or(0)),
             clean: written.clean,
             storage: written.storage,
             knows_epoch_floors: text.contains(EPOCH_FLOORS_LINE),
@@ -229,8 +240,12 @@ impl NodeFile {
             storage: self.storage.clone(),
         };
         let text = toml::to_string(&written).expect("plain fields have a TOML form");
-        // A required field follows the comment, so damage cannot hide a line unnoticed.
-        text.replacen("\nboot = ", &format!("\n{EPOCH_FLOORS_LINE}\nboot = "), 1)
+        let intact_since = match self.intact_since.0 {
+            0 => String::new(),
+            boot => format!("{INTACT_SINCE_PREFIX}{boot}.\n"),
+        };
+        // A required field follows the comments, so damage cannot hide a line unnoticed.
+        text.replacen("\nboot = ", &format!("\n{EPOCH_FLOORS_LINE}\n{intact_since}boot = "), 1)
     }
 }
 

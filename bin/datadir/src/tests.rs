@@ -35,6 +35,22 @@ fn the_identity_is_created_once_and_starts_are_counted() {
 }
 
 #[test]
+fn a_crash_and_a_copy_are_remembered_over_clean_stops() {
+    let (dir, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let run = |path: &Path, stops_cleanly: bool| {
+        let mut data = open(path, &ExpectedIdentity::default()).unwrap();
+        data.record_membership(ClusterId(1), NodeNumber(7), StartToken(5)).unwrap();
+        if stops_cleanly {
+            data.mark_clean().unwrap();
+        }
+        data.node().intact_since.0
+    };
+    assert_eq!([true, false, true, true].map(|is_clean| run(dir.path(), is_clean)), [0, 0, 3, 3]);
+    std::fs::copy(dir.path().join("node.toml"), copy.path().join("node.toml")).unwrap();
+    assert_eq!([true, true].map(|is_clean| run(copy.path(), is_clean)), [5, 5]);
+}
+
+#[test]
 fn placeholders_give_each_directory_its_own_lasting_name() {
     let expected =
         ExpectedIdentity { name: Some("{host}-{store}".into()), ..ExpectedIdentity::default() };

@@ -442,6 +442,7 @@ fn pyramid_arguments(
     };
     PyramidArguments {
         further_journals: options.data_directory.further_journals(),
+        intact_since: BootNumber(options.data_directory.node().intact_since.0 << 32),
         log_options: LogOptions {
             segment_bytes: pyramid.segment_bytes,
             segment_cache: Arc::new(

@@ -6,8 +6,8 @@
 //! A new epoch has three steps:
 //! 1. A command seals the rows. Each eligible store stops the partition and reports the end of its log.
 //! 2. The store with the greatest end becomes the head. Since a commit needs all members, the log of
-//!    any single eligible store that has stopped has all committed records. Learners that have
-//!    nearly caught up copy the rest from the new head.
+//!    any single eligible store that has stopped has all committed records, unless its disk has gone
+//!    back (`rollbacks.rs`). Learners that have nearly caught up copy the rest from the new head.
 //! 3. `Activate` begins the epoch.
 //!
 //! A head that does not report may still serve reads under a lease. The next epoch waits until the
@@ -29,6 +29,9 @@ mod endings;
 mod pauses;
 mod placement;
 mod preparation;
+mod rollbacks;
+
+pub use rollbacks::EpochObstacle;
 
 #[cfg(test)]
 use crate::OuroborosMutation;
@@ -40,6 +43,7 @@ use placement::PlacementCheck;
 use preparation::Preparation;
 use pyralog_env::MonotonicTime;
 use pyralog_model::{LeaderEpoch, PartitionId, StoreId};
+use rollbacks::Rollbacks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -56,6 +60,8 @@ pub enum ControllerEvent {
     StoreLost(StoreId),
     /// An eligible store has stopped a partition.
     Sealed(StoreId, PartitionId, Sealed),
+    /// An eligible store has no usable log, so it will not report for this epoch.
+    LogLost(StoreId, PartitionId, LeaderEpoch),
     /// A learner has copied the log of the new head.
     CaughtUp(StoreId, PartitionId, CaughtUp),
     /// A learner is close enough to catch up within the timeout.
@@ -133,6 +139,7 @@ pub struct Controller {
     /// The last proposal to end an epoch of a partition.
     proposed: BTreeMap<PartitionId, (LeaderEpoch, MonotonicTime)>,
     preparations: BTreeMap<PartitionId, Preparation>,
+    rollbacks: Rollbacks,
     scan: Scan,
     mutation: ActiveMutation,
 }
@@ -183,6 +190,7 @@ impl Controller {
             proposed: BTreeMap::new(),
             scan: Scan::default(),
             preparations: BTreeMap::new(),
+            rollbacks: Rollbacks::default(),
             mutation: ActiveMutation::default(),
         }
     }
@@ -225,6 +233,11 @@ impl Controller {
                     self.reporting.insert(store);
                 }
             }
+            ControllerEvent::LogLost(store, partition, epoch) => {
+                if let Some(preparation) = self.preparation(partition, epoch) {
+                    preparation.record_lost_log(store);
+                }
+            }
             ControllerEvent::CaughtUp(store, partition, report) => {
                 if let Some(preparation) = self.preparation(partition, report.order.epoch) {
                     preparation.record_caught_up(store, report);
@@ -245,6 +258,13 @@ impl Controller {
                 self.leaving.insert(partition);
             }
         }
+    }
+
+    /// The partitions that wait because a member may lack committed records, as of the last [`Controller::decide`].
+    pub fn obstacles(&self) -> impl Iterator<Item = (PartitionId, &EpochObstacle)> {
+        let preparations = self.preparations.iter();
+        preparations
+            .filter_map(|(partition, preparation)| Some((*partition, preparation.obstacle()?)))
     }
 
     /// The preparation of this epoch. `None` if a later one is known.

@@ -356,8 +356,7 @@ impl Member {
             && self.stage == Stage::Matched
         {
             let log = LogEnd { epoch: self.log.epoch, end: self.durable };
-            let sealed = Sealed { epoch, incarnation: self.incarnation, log };
-            return effects.push(MemberEffect::ReportSealed(sealed));
+            return effects.push(MemberEffect::ReportSealed(Sealed { log, ..self.report(epoch) }));
         }
         if assignment != self.assignment {
             if self.serves_reads() {
@@ -370,6 +369,11 @@ impl Member {
             self.followers.clear();
             self.stop(effects);
         }
+    }
+
+    fn report(&self, epoch: LeaderEpoch) -> Sealed {
+        let (incarnation, log, committed) = (self.incarnation, self.log, self.committed);
+        Sealed { epoch, incarnation, log, committed, has_crashed: false }
     }
 
     /// True if this store has stopped the partition and was a member of the last chain.
@@ -433,9 +437,8 @@ impl Member {
             Assignment::Sealing { epoch, eligible }
                 if *eligible || self.mutation.is(OuroborosMutation::LearnerIsSource) =>
             {
-                let (epoch, incarnation, log) = (*epoch, self.incarnation, self.log);
+                effects.push(MemberEffect::ReportSealed(self.report(*epoch)));
                 self.order = None;
-                effects.push(MemberEffect::ReportSealed(Sealed { epoch, incarnation, log }));
             }
             Assignment::Sealing { .. } => {
                 if self.order.is_some() {
@@ -446,9 +449,9 @@ impl Member {
                 if active.start > self.log.end {
                     return self.fail("the head has lost records before its epoch", effects);
                 }
-                if active.start < self.log.end {
+                if active.start < self.log.end || active.epoch < self.log.epoch {
                     // The controller that began this epoch did not know the last records of this
-                    // log.
+                    // log, or a roll-back has removed their epoch from the table.
                     return effects.push(MemberEffect::ProposeSeal { epoch: active.epoch });
                 }
                 if !active.can_commit() && !self.keeps_commit_offset(active) {

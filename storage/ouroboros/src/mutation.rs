@@ -44,6 +44,10 @@ pub enum OuroborosMutation {
     StableBeforeSync,
     /// A member sends the records of earlier epochs before they are stable.
     OldRecordsOverlap,
+    /// The report of one member suffices for the next epoch, although that member has crashed.
+    CrashedMemberSuffices,
+    /// A member that has crashed stays in the chain, although its log is shorter than the complete ones.
+    CrashedMemberStays,
     // The following bugs concern the callers of this crate. The simulation contains them.
     /// All stores of the new circle are eligible after a move.
     #[cfg(any(test, debug_assertions))]

@@ -220,6 +220,18 @@ impl ConfigurationTable {
         self.boots.get(&store) == Some(&boot) || self.mutation.is(OuroborosMutation::OldTableUsed)
     }
 
+    /// True if the chain of the partition names this start of the store, or a later one. The store had all committed
+    /// records then. After `Enter`, that is known only for the start 0.
+    pub fn was_member_since(
+        &self,
+        partition: PartitionId,
+        store: StoreId,
+        boot: BootNumber,
+    ) -> bool {
+        let mut chain = self.row(partition).into_iter().flat_map(|row| &row.chain);
+        chain.any(|member| member.store == store && member.incarnation.boot >= boot)
+    }
+
     /// The role of a store in a partition. `None` if this copy of the table has no row, or is too
     /// old.
     pub fn assignment(

@@ -21,7 +21,7 @@ use pyralog_kafka::{KafkaArguments, KafkaMetrics, KafkaSettings, kafka_children}
 use pyralog_log::{JournalFolder, LogOptions};
 use pyralog_messaging::Messaging;
 use pyralog_mirror::{MirrorArguments, Mirrors};
-use pyralog_model::{LogNumber, NodeName, StoreId};
+use pyralog_model::{BootNumber, LogNumber, NodeName, StoreId};
 use pyralog_partition::{
     Circles, CirclesArguments, CleanupOptions, KeyIndexSettings, PartitionRegistry,
     PartitionServices, Reconciler, ReconcilerArguments, ReconcilerMessage, ReplicaLinks,
@@ -56,6 +56,8 @@ const RESTART_PERIOD: Duration = Duration::from_secs(10);
 pub struct PyramidArguments {
     /// The journals other than `DIR/pyramid`.
     pub further_journals: Vec<JournalFolder>,
+    /// The node has not crashed since it had this boot number on its links. 0 if it has never crashed.
+    pub intact_since: BootNumber,
     /// Sizes and limits of log files.
     pub log_options: LogOptions,
     /// Retention, compaction and checksum scans.
@@ -147,6 +149,7 @@ pub(crate) fn pyramid_child(
         disk: Arc::clone(&node.disk),
         clock: Arc::clone(&node.clock),
         file: groups_file(&node.data_dir.join("pyramid")),
+        intact_since: arguments.intact_since,
         health: node.health.clone(),
         links: node.links.clone(),
         pharaoh: pharaoh.clone(),

@@ -7,12 +7,12 @@
 //! A node that is not part of the circle, or cannot answer now, responds with no bytes. The
 //! exception is a lease, which it must refuse: there no bytes mean that the node knows no leases.
 
-use super::MemberReport;
 use super::admission::StoreLoss;
 use super::leaders::CircleLeaders;
+use super::{MemberReport, Report};
 use pyralog_cluster::{CallServiceId, NodeMessage, NodeRequest};
 use pyralog_consensus::GroupKnowledge;
-use pyralog_model::{PartitionId, StoreId};
+use pyralog_model::{Offset, PartitionId, StoreId};
 use pyralog_ouroboros::{CatchUp, CircleNumber};
 use serde::{Deserialize, Serialize};
 
@@ -52,8 +52,15 @@ pub(super) enum ProposeResponse {
 }
 
 /// Reports of members to the controller. The response is false if the node has no controller.
-#[derive(Serialize, Deserialize)]
 pub(super) struct ReportsRequest(pub(super) Vec<MemberReport>);
+
+/// Follows the reports that earlier releases know. They neither send nor read it.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+struct ReportsExtension {
+    /// `committed` and `has_crashed` of each `Sealed`, in order.
+    sealed: Vec<(Offset, bool)>,
+    lost_logs: Vec<MemberReport>,
+}
 
 /// Orders of the controller to learners.
 #[derive(Serialize, Deserialize)]
@@ -185,6 +192,39 @@ impl NodeMessage for ProposeResponse {
     }
 }
 
+impl NodeMessage for ReportsRequest {
+    fn encode(&self) -> Vec<u8> {
+        let (mut reports, mut extension) = (Vec::new(), ReportsExtension::default());
+        for &report in &self.0 {
+            match report.report {
+                Report::LogLost(_) => extension.lost_logs.push(report),
+                Report::Sealed(sealed) => {
+                    extension.sealed.push((sealed.committed, sealed.has_crashed));
+                    reports.push(report);
+                }
+                _ => reports.push(report),
+            }
+        }
+        match extension == ReportsExtension::default() {
+            true => reports.encode(),
+            false => (reports, extension).encode(),
+        }
+    }
+
+    fn decode(bytes: &[u8]) -> Option<ReportsRequest> {
+        let (mut reports, rest): (Vec<MemberReport>, _) = postcard::take_from_bytes(bytes).ok()?;
+        let extension = ReportsExtension::decode(rest).unwrap_or_default();
+        let mut fields = extension.sealed.into_iter();
+        for report in &mut reports {
+            if let Report::Sealed(sealed) = &mut report.report {
+                (sealed.committed, sealed.has_crashed) = fields.next().unwrap_or_default();
+            }
+        }
+        reports.extend(extension.lost_logs);
+        Some(ReportsRequest(reports))
+    }
+}
+
 impl NodeMessage for LeadersRequest {
     fn encode(&self) -> Vec<u8> {
         self.known_version.to_le_bytes().to_vec()
@@ -254,6 +294,8 @@ impl NodeMessage for LeaseGrant {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pyralog_model::{BootNumber, LeaderEpoch};
+    use pyralog_ouroboros::{LogEnd, MemberIncarnation, Sealed};
 
     /// The kind and the request of a call in circle 7.
     fn sent<R: CircleRequest>(request: R) -> Vec<u8> {
@@ -273,6 +315,27 @@ mod tests {
         assert_eq!(sent(LeaseRequest { holder: StoreId(3) }), [&[6, 3][..], &[0; 15]].concat());
         assert_eq!(split_call(&[0; 8]), None);
         assert_eq!(split_call(&[0, 0, 0, 0, 0, 0, 0, 0, 200]), None);
+    }
+
+    #[test]
+    fn earlier_releases_exchange_reports_without_what_they_do_not_know() {
+        let (partition, from, epoch) = (PartitionId::new(1, 2), StoreId(3), LeaderEpoch(4));
+        let of_member = |report| MemberReport { partition, from, report };
+        let sealed = |committed, has_crashed| {
+            let incarnation = MemberIncarnation { boot: BootNumber(5), generation: 6 };
+            let log = LogEnd { epoch: LeaderEpoch(7), end: Offset(9) };
+            of_member(Report::Sealed(Sealed { epoch, incarnation, log, committed, has_crashed }))
+        };
+        let (near, lost) = (of_member(Report::IsNear), of_member(Report::LogLost(epoch)));
+        let reports = vec![near, sealed(Offset(8), true), lost];
+        let bytes = ReportsRequest(reports.clone()).encode();
+        assert_eq!(ReportsRequest::decode(&bytes).unwrap().0, reports);
+
+        let earlier_bytes = [2, 1, 2, 3, 2, 1, 2, 3, 0, 4, 5, 6, 7, 9];
+        let earlier_reports = vec![near, sealed(Offset::ZERO, false)];
+        assert_eq!(bytes, [&earlier_bytes[..], &[1, 8, 1, 1, 1, 2, 3, 5, 4]].concat());
+        assert_eq!(ReportsRequest::decode(&earlier_bytes).unwrap().0, earlier_reports);
+        assert_eq!(Vec::<MemberReport>::decode(&bytes), Some(earlier_reports));
     }
 
     #[test]

@@ -7,10 +7,11 @@ use super::reports::{MemberReport, ReportQueue};
 use super::table::LatestTable;
 use pyralog_consensus::{RaftGroup, RaftGroupError, RaftGroupId, RaftGroupState, RaftMember};
 use pyralog_env::MonotonicTime;
-use pyralog_model::StoreId;
-use pyralog_ouroboros::{CircleNumber, TableCommand};
-use std::sync::OnceLock;
+use pyralog_model::{PartitionId, StoreId};
+use pyralog_ouroboros::{CircleNumber, EpochObstacle, TableCommand};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 /// How long a command may take.
@@ -35,6 +36,8 @@ pub(super) struct Circle {
     pub(super) has_lost_votes: OnceLock<()>,
     /// When this process found that all stores were restored from backups.
     pub(super) restored_together_at: OnceLock<MonotonicTime>,
+    /// What the controller on this node waits for.
+    epoch_obstacles: Mutex<BTreeMap<PartitionId, EpochObstacle>>,
     links: StoreLinks,
     /// This node has lost the other ones.
     is_isolated: AtomicBool,
@@ -64,6 +67,7 @@ impl Circle {
             table: LatestTable::default(),
             outbox: ReportQueue::default(),
             inbox: ReportQueue::default(),
+            epoch_obstacles: Mutex::default(),
             links,
             is_isolated: AtomicBool::new(false),
         }
@@ -76,6 +80,10 @@ impl Circle {
 
     pub(super) fn is_isolated(&self) -> bool {
         self.is_isolated.load(Ordering::Acquire)
+    }
+
+    pub(super) fn epoch_obstacles(&self) -> MutexGuard<'_, BTreeMap<PartitionId, EpochObstacle>> {
+        self.epoch_obstacles.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn me(&self) -> RaftMember {
@@ -181,7 +189,7 @@ mod tests {
     use pyralog_cluster::{Cookie, LinkIdentity, LinkSettings, Links};
     use pyralog_directory::Roles;
     use pyralog_env::{Clock, RealClock, RealEntropy};
-    use pyralog_model::{BootNumber, LeaderEpoch, PartitionId};
+    use pyralog_model::{BootNumber, LeaderEpoch};
     use pyralog_pharaoh::DirectoryHub;
     use std::sync::Arc;
 

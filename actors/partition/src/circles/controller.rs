@@ -95,6 +95,7 @@ impl ControllerTask {
                 false => {
                     self.active = None;
                     self.circle.inbox.clear();
+                    self.circle.epoch_obstacles().clear();
                     self.last_leader =
                         leader_of(&state).filter(|leader| *leader != self.circle.store);
                 }
@@ -243,6 +244,8 @@ impl ControllerTask {
             self.circle.last_leases().for_each(|lease| active.controller.record(lease));
             active.controller.decide(now, table, placement, &mut effects);
         });
+        *self.circle.epoch_obstacles() =
+            active.controller.obstacles().map(|(id, obstacle)| (id, obstacle.clone())).collect();
         self.active = Some(active);
         let took = self.circles.now().since(now);
         self.perform(effects).await;

@@ -51,6 +51,7 @@ impl Circles {
             return Some("it cannot start the Raft group of the partition; see its log".to_owned());
         };
         self.circle_obstacle(&circle)
+            .or_else(|| self.epoch_obstacle(&circle, id))
             .or_else(|| self.move_obstacle(id))
             .or_else(|| self.rebuild_obstacle(id))
             .or_else(|| self.replica_obstacle(id))

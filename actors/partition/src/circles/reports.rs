@@ -24,6 +24,8 @@ pub(crate) enum Report {
     NeighbourStuck(StoreId, LeaderEpoch),
     /// It cannot continue in this epoch.
     MustSeal(LeaderEpoch),
+    /// Its replica cannot run, so it will not report `Sealed` for this epoch. Earlier releases do not know this kind.
+    LogLost(LeaderEpoch),
 }
 
 /// A report with its sender.
@@ -48,6 +50,7 @@ impl MemberReport {
             Report::NeighbourStuck(store, epoch) => {
                 ControllerEvent::NeighbourStuck(store, partition, epoch)
             }
+            Report::LogLost(epoch) => ControllerEvent::LogLost(from, partition, epoch),
             Report::MustSeal(epoch) => return Err((partition, epoch)),
         })
     }
@@ -108,6 +111,7 @@ fn kind(report: &Report) -> u8 {
         Report::IsNear => 2,
         Report::NeighbourStuck(..) => 3,
         Report::MustSeal(_) => 4,
+        Report::LogLost(_) => 5,
     }
 }
 

@@ -43,6 +43,9 @@ impl ReconcilerState {
         }
         // Only now: until its actor has ended, the replica can join the next epoch.
         if !circles.can_rebuild(id, cause) {
+            if !cause.may_run() {
+                circles.report_lost_log(id);
+            }
             return Ok(false);
         }
         let end = self.arguments.store.partition(id).map(|log| log.end().0);

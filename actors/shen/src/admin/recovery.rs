@@ -245,7 +245,9 @@ impl Administration {
         let earlier = directory.partition_move(id).map_or(&[][..], |change| change.earlier_nodes());
         let knows_this_start =
             self.view.circles.as_ref().is_some_and(|all| all.knows_this_start(id));
-        let is_known = knows_this_start || earlier == [here];
+        let has_crashed =
+            self.view.circles.as_ref().is_some_and(|all| all.has_crashed_since_in_sync(id));
+        let is_known = knows_this_start && !has_crashed || earlier == [here];
         let has_copy = placement.replicas.contains(&here) || earlier.contains(&here);
         let is_recoverable = has_copy && is_replicated(&directory, id);
         is_recoverable.then(|| RecoverablePartition {

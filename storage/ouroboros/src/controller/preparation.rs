@@ -1,6 +1,6 @@
 //! The preparation of the next epoch of a partition.
 
-use super::{Controller, ControllerEffect, PartitionPlacement, RELIABLE_MIN};
+use super::{Controller, ControllerEffect, EpochObstacle, PartitionPlacement, RELIABLE_MIN};
 use crate::mutation::OuroborosMutation;
 use crate::table::{Activation, ChainMember, ConfigurationTable, PartitionRow};
 use crate::{CatchUp, CaughtUp, MemberIncarnation, Sealed, is_epoch_gap};
@@ -8,7 +8,7 @@ use pyralog_bugs::ClusterBug;
 use pyralog_env::MonotonicTime;
 use pyralog_model::{LeaderEpoch, Offset, PartitionId, StoreId};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How many timeouts the first epoch of a new partition waits for a reachable store. The stores
@@ -29,10 +29,13 @@ pub(super) struct Preparation {
     epoch: LeaderEpoch,
     /// When the controller first found this preparation without a row in its table.
     seen_at: Option<MonotonicTime>,
-    /// When the controller first had a report from an eligible store.
+    /// When the controller first had enough reports from eligible stores.
     answered_at: Option<MonotonicTime>,
     proposed_at: Option<MonotonicTime>,
     sealed: BTreeMap<StoreId, Sealed>,
+    /// The eligible stores that will not report.
+    without_log: BTreeSet<StoreId>,
+    obstacle: Option<EpochObstacle>,
     /// The last order to learners.
     order: Option<CatchUp>,
     /// When a learner first got an order.
@@ -83,6 +86,24 @@ impl Preparation {
         row.has_just_entered() && self.sealed.values().any(is_far_below)
     }
 
+    pub(super) fn obstacle(&self) -> Option<&EpochObstacle> {
+        self.obstacle.as_ref()
+    }
+
+    pub(super) fn record_lost_log(&mut self, store: StoreId) {
+        self.without_log.insert(store);
+    }
+
+    /// True if a sealed store needs its order again. Orders can be lost, and a member that reports again has given up
+    /// its order.
+    fn is_order_due(&mut self, store: StoreId, now: MonotonicTime, timeout: Duration) -> bool {
+        let is_due = self.ordered.get(&store).is_none_or(|at| now.since(*at) >= timeout / 8);
+        if is_due {
+            self.ordered.insert(store, now);
+        }
+        is_due
+    }
+
     pub(super) fn record_caught_up(&mut self, store: StoreId, report: CaughtUp) {
         self.caught_up.insert(store, report);
     }
@@ -99,7 +120,7 @@ impl Controller {
         placement: impl Fn(PartitionId) -> PartitionPlacement,
         effects: &mut Vec<ControllerEffect>,
     ) -> Option<Activation> {
-        let sealed = self.sealed_members(now, table, partition, row)?;
+        let sealed = self.sealed_members(now, table, (partition, row), effects)?;
         let PartitionPlacement { preferred, min_in_sync } = placement(partition);
         let rank = |store: StoreId| {
             preferred.iter().position(|preferred| *preferred == store).unwrap_or(usize::MAX)
@@ -111,9 +132,11 @@ impl Controller {
             last_head == Some(&ChainMember { store: *store, incarnation: sealed.incarnation })
         };
         let log_max = sealed.iter().find(is_last_head).map(|(_, sealed)| sealed.log);
+        // A log has a later epoch than the row if a roll-back has removed that epoch from the table.
+        let may_lead = |log| log_max.is_none_or(|log_max| log <= log_max);
         let (source, head) = sealed
             .iter()
-            .filter(|(_, sealed)| log_max.is_none_or(|log_max| sealed.log <= log_max))
+            .filter(|(_, sealed)| may_lead(sealed.log) || sealed.log.epoch > row.epoch)
             .max_by_key(|(store, sealed)| (sealed.log, Reverse(rank(*store))))
             .copied()?;
         if self.awaits_read_lease(now, partition, row)
@@ -157,8 +180,8 @@ impl Controller {
         &mut self,
         now: MonotonicTime,
         table: &ConfigurationTable,
-        partition: PartitionId,
-        row: &PartitionRow,
+        (partition, row): (PartitionId, &PartitionRow),
+        effects: &mut Vec<ControllerEffect>,
     ) -> Option<Vec<(StoreId, Sealed)>> {
         let (timeout, lost, losses) = (self.timeout, &self.lost, &self.losses);
         let learners_lead = self.mutation.is(OuroborosMutation::LearnerIsSource);
@@ -172,31 +195,60 @@ impl Controller {
         if preparation.proposed_at.is_some_and(|at| now.since(at) < timeout) {
             return None;
         }
-        let has_answered = |store: StoreId| {
-            preparation.sealed.get(&store).is_some_and(|sealed| {
-                !lost.contains(&store) && table.has_booted(store, sealed.incarnation.boot)
-            })
+        let may_continue = |(store, sealed): &(StoreId, Sealed)| {
+            (row.is_eligible(*store) || learners_lead)
+                && !lost.contains(store)
+                && table.has_booted(*store, sealed.incarnation.boot)
         };
-        let may_continue =
-            |store: StoreId| (row.is_eligible(store) || learners_lead) && has_answered(store);
-        if !preparation.sealed.keys().any(|store| may_continue(*store)) {
+        let reports = preparation.sealed.iter().map(|(store, sealed)| (*store, *sealed));
+        let reports: Vec<(StoreId, Sealed)> = reports.filter(may_continue).collect();
+        preparation.obstacle = None;
+        if reports.is_empty() {
             return None;
         }
+        let was_lost = preparation.was_row_lost(row);
+        let without_log = &preparation.without_log;
+        let complete = match was_lost {
+            true => Ok(reports.clone()),
+            false => self.rollbacks.complete_members(row, &reports, without_log, self.mutation),
+        };
+        let mut complete =
+            complete.map_err(|obstacle| preparation.obstacle = Some(obstacle)).ok()?;
+        let has_answered = |member: StoreId| reports.iter().any(|(store, _)| *store == member);
+        let is_complete = |member: StoreId| complete.iter().any(|(store, _)| *store == member);
         // A stuck member is left out if the others can commit records. A member that was lost
         // repeatedly is left out only if the others also tolerate a failure.
         let is_lost_often = |store| losses.is_repeated(&store, now);
-        let others = row.count(|store| has_answered(store) && stuck != Some(store));
+        let others = row.count(|store| is_complete(store) && stuck != Some(store));
         let reliable =
-            row.count(|store| has_answered(store) && stuck != Some(store) && !is_lost_often(store));
+            row.count(|store| is_complete(store) && stuck != Some(store) && !is_lost_often(store));
         let is_left_out = |store| {
             stuck == Some(store) && others >= others_needed
                 || is_lost_often(store) && reliable >= row.members_min().max(RELIABLE_MIN)
         };
         let waited = now.since(*preparation.answered_at.get_or_insert(now));
+        // A member that may lack committed records stays if it copies the rest in time.
+        let (source, longest) = *complete.iter().max_by_key(|(_, sealed)| sealed.log)?;
+        let order = CatchUp { epoch: row.next_epoch(), source, start: longest.log.end };
+        let mut is_copying = false;
+        for &(to, sealed) in &reports {
+            if !is_complete(to)
+                && !is_left_out(to)
+                && sealed.log.end < order.start
+                && waited < timeout
+            {
+                is_copying = true;
+                if preparation.is_order_due(to, now, timeout) {
+                    effects.push(ControllerEffect::CatchUp { to, partition, order });
+                }
+            }
+        }
         let is_new = row.has_just_entered()
             && preparation.sealed.values().all(|sealed| sealed.log.end == Offset::ZERO)
             && row.generation == 1;
-        let was_lost = preparation.was_row_lost(row);
+        // Meanwhile the reports of other partitions may prove that a crashed store has gone back.
+        let awaits_lost =
+            was_lost || !is_new && reports.iter().any(|(_, sealed)| sealed.has_crashed);
         let limit = match (is_new, was_lost) {
             (true, _) => timeout * FIRST_EPOCH_FACTOR,
             (false, true) => timeout * LOST_ROW_FACTOR,
@@ -210,16 +262,16 @@ impl Controller {
         let is_awaited = |store| {
             // A head that leaves may have records that no other member has.
             let is_needed = !is_left_out(store) || leaving_head == Some(store);
-            (was_lost || !lost.contains(&store))
+            (awaits_lost || !lost.contains(&store))
                 && !has_answered(store)
                 && is_needed
                 && (waited < limit || is_busy(store))
         };
-        if row.chain.iter().any(|member| is_awaited(member.store)) {
+        if is_copying || row.chain.iter().any(|member| is_awaited(member.store)) {
             return None;
         }
-        let sealed = preparation.sealed.iter().map(|(store, sealed)| (*store, *sealed));
-        Some(sealed.filter(|(store, _)| may_continue(*store) && !is_left_out(*store)).collect())
+        complete.retain(|(store, _)| !is_left_out(*store));
+        Some(complete)
     }
 
     /// True while the read lease of the last head may still be valid. A renewal needs every member,
@@ -280,9 +332,7 @@ impl Controller {
         {
             return false;
         }
-        // Orders can be lost, and a member that reports again has given up its order.
-        if preparation.ordered.get(&to).is_none_or(|at| now.since(*at) >= self.timeout / 8) {
-            preparation.ordered.insert(to, now);
+        if preparation.is_order_due(to, now, self.timeout) {
             let order = CatchUp { epoch: row.next_epoch(), source, start };
             effects.push(ControllerEffect::CatchUp { to, partition, order });
         }

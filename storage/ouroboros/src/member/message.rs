@@ -219,6 +219,13 @@ pub struct Sealed {
     pub incarnation: MemberIncarnation,
     /// The end of its log.
     pub log: LogEnd,
+    /// Its commit offset. Earlier releases know neither this field nor the next, so the link must carry them.
+    #[serde(skip)]
+    pub committed: Offset,
+    /// The store has crashed since a chain last admitted it. The caller of the member must set this: see
+    /// [`ConfigurationTable::was_member_since`](crate::ConfigurationTable::was_member_since).
+    #[serde(skip)]
+    pub has_crashed: bool,
 }
 
 /// An input of a member.

@@ -1,10 +1,11 @@
 //! Simulated stores that replicate one partition, in one or two circles.
 //!
 //! The Raft log of a circle is a list of commands. Each store applies it with its own lag. After a
-//! restart a store begins with an older copy of the table, as openraft does.
+//! restart a store begins with an older copy of the table, as openraft does. A roll-back takes records from a store,
+//! but no commands from the list.
 
 use super::network::Network;
-use super::replica::{Output, Record, Replica};
+use super::replica::{Output, Record, Replica, Snapshot};
 use crate::{
     Assignment, CatchUp, CaughtUp, CircleNumber, ConfigurationTable, Controller, ControllerEffect,
     ControllerEvent, Destination, MemberEvent, MemberIncarnation, OuroborosMutation,
@@ -12,7 +13,7 @@ use crate::{
 };
 use pyralog_env::MonotonicTime;
 use pyralog_env::sim::SeededRandom;
-use pyralog_model::{LeaderEpoch, PartitionId, StoreId};
+use pyralog_model::{LeaderEpoch, Offset, PartitionId, StoreId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -36,6 +37,17 @@ pub struct ClusterCounts {
     pub lower_epochs: u64,
     pub overlaps: u64,
     pub withdrawals: u64,
+    /// Roll-backs that took committed records from an eligible store.
+    pub losses: u64,
+    /// Decisions after which the partition waited for a member that had not crashed.
+    pub waits: u64,
+}
+
+/// What has happened to a store before its start.
+pub enum Restart {
+    PowerFailure,
+    CleanStop,
+    RollBack(Snapshot),
 }
 
 /// A message outside of the connections. It can be lost, late and repeated.
@@ -78,6 +90,8 @@ pub struct Cluster {
     pub committed: Vec<Record>,
     pub counts: ClusterCounts,
     pub mutation: Option<OuroborosMutation>,
+    /// Otherwise any single member can be the source of an epoch, as after clean stops.
+    pub reports_crashes: bool,
     min_in_sync: u8,
     /// The placement generation of the last epoch.
     generation: u64,
@@ -117,6 +131,7 @@ impl Cluster {
             committed: Vec::new(),
             counts: ClusterCounts::default(),
             mutation,
+            reports_crashes: true,
             min_in_sync,
             generation: 1,
             chains: BTreeMap::new(),
@@ -265,10 +280,22 @@ impl Cluster {
 
     /// Starts a stopped store, with copies of the tables that may be older than before.
     pub fn start(&mut self, store: StoreId, forgotten: u64) {
+        self.start_after(Restart::PowerFailure, store, forgotten);
+    }
+
+    pub fn start_after(&mut self, restart: Restart, store: StoreId, forgotten: u64) {
         self.counts.restarts += 1;
         self.down.remove(&store);
         let (mutation, index) = (self.mutation, store.0 as usize);
-        self.replicas[index].restart_store(&mut self.random);
+        match restart {
+            Restart::PowerFailure => self.replicas[index].restart_store(&mut self.random),
+            Restart::CleanStop => self.replicas[index].restart_cleanly(&mut self.random),
+            Restart::RollBack(snapshot) => {
+                self.replicas[index].roll_back(snapshot, &mut self.random);
+                let has_lost = !self.replicas[index].has_all(&self.committed);
+                self.counts.losses += u64::from(has_lost && self.eligible().contains(&store));
+            }
+        }
         for circle in &mut self.circles {
             if let Some(copy) = circle.copies.get_mut(&store) {
                 let applied = copy.applied.saturating_sub(forgotten as usize);
@@ -280,6 +307,32 @@ impl Cluster {
         }
         self.propose_boot(store);
         self.assign(store);
+    }
+
+    /// True if the protocol promises to survive this roll-back. `controller/rollbacks.rs` names the others.
+    pub fn may_roll_back(&self, store: StoreId, snapshot: &Snapshot) -> bool {
+        let replica = &self.replicas[store.0 as usize];
+        let last_committed = self.committed.last().map(|record| record.epoch);
+        let mut records = (snapshot.log_start..).zip(&snapshot.log);
+        let has_truncated_epoch = records.any(|(offset, record)| {
+            replica.record(offset) != Some(*record) && Some(record.epoch) > last_committed
+        });
+        !replica.is_earlier_release
+            && !has_truncated_epoch
+            && self.eligible() != [store]
+            && self.rolled_back_members().iter().all(|member| *member == store)
+    }
+
+    /// The eligible stores whose disks have gone back since their chain began.
+    fn rolled_back_members(&self) -> Vec<StoreId> {
+        let row = self.latest_row();
+        let mut stores = self.eligible();
+        stores.retain(|store| {
+            let since = self.replicas[store.0 as usize].rolled_back_before;
+            let mut chain = row.into_iter().flat_map(|row| &row.chain);
+            chain.any(|member| member.store == *store && member.incarnation.boot < since)
+        });
+        stores
     }
 
     pub fn restart_actors(&mut self, store: StoreId) {
@@ -305,6 +358,7 @@ impl Cluster {
         };
         let mut effects = Vec::new();
         controller.decide(self.now, &copy.table, |_| placement.clone(), &mut effects);
+        self.counts.waits += controller.obstacles().count() as u64;
         self.controls.extend(effects.into_iter().map(|effect| match effect {
             ControllerEffect::Propose(command) => Control::Propose(circle_index, command),
             ControllerEffect::CatchUp { to, order, .. } => Control::CatchUp(to, order),
@@ -314,6 +368,12 @@ impl Cluster {
     /// Delivers a message that does not belong to a connection.
     pub fn deliver_control(&mut self, control: Control) {
         let event = match control {
+            // A move could leave such a store as the only member.
+            Control::Propose(_, TableCommand::Leave { .. })
+                if !self.rolled_back_members().is_empty() =>
+            {
+                return;
+            }
             Control::Propose(circle, command) => return self.propose(circle, command),
             Control::CatchUp(to, order) => {
                 if !self.down.contains(&to) {
@@ -424,7 +484,18 @@ impl Cluster {
     fn handle(&mut self, store: StoreId, output: Output) -> Result<(), String> {
         match output {
             Output::Message(to, message) => self.network.send(store, to, message),
-            Output::Sealed(sealed) => self.controls.push(Control::Sealed(store, sealed)),
+            Output::Sealed(sealed) => {
+                let replica = &self.replicas[store.0 as usize];
+                let mut copies = self.circles.iter().filter_map(|circle| circle.copies.get(&store));
+                let has_crashed = !copies.any(|copy| {
+                    copy.table.was_member_since(partition(), store, replica.intact_since)
+                });
+                let sealed = match replica.is_earlier_release {
+                    true => Sealed { committed: Offset::ZERO, ..sealed },
+                    false => Sealed { has_crashed: has_crashed && self.reports_crashes, ..sealed },
+                };
+                self.controls.push(Control::Sealed(store, sealed));
+            }
             Output::CaughtUp(report) => self.controls.push(Control::CaughtUp(store, report)),
             Output::ProposeSeal(epoch) => {
                 let partitions = vec![(partition(), epoch)];
@@ -441,7 +512,9 @@ impl Cluster {
                     return Err(format!("ACK: value {value} is acknowledged, but not committed"));
                 }
                 let has_record = |replica: &&Replica| {
-                    offset < replica.log_start || replica.record(offset).as_ref() == record
+                    offset < replica.log_start
+                        || replica.record(offset).as_ref() == record
+                        || replica.rolled_back_before.0 > 0
                 };
                 let copies = self.replicas.iter().filter(has_record).count();
                 if copies < usize::from(self.min_in_sync) {
@@ -506,10 +579,14 @@ impl Cluster {
         Ok(())
     }
 
+    fn latest_row(&self) -> Option<&PartitionRow> {
+        let rows = self.circles.iter().filter_map(|circle| circle.table.row(partition()));
+        rows.max_by_key(|row| row.generation)
+    }
+
     /// The stores that can be the source of the next epoch.
     pub fn eligible(&self) -> Vec<StoreId> {
-        let rows = self.circles.iter().filter_map(|circle| circle.table.row(partition()));
-        let Some(row) = rows.max_by_key(|row| row.generation) else { return Vec::new() };
+        let Some(row) = self.latest_row() else { return Vec::new() };
         let mut stores: Vec<StoreId> = row.chain.iter().map(|member| member.store).collect();
         if let Some((_, destination)) = &row.left {
             stores.retain(|store| match destination {
@@ -520,10 +597,16 @@ impl Cluster {
         stores
     }
 
-    /// I2: every eligible store has every committed record.
+    /// I2: every eligible store has every committed record, unless its disk has gone back since the chain began.
     fn check_eligible(&self) -> Result<(), String> {
-        for store in self.eligible() {
-            if !self.replicas[store.0 as usize].has_all(&self.committed) {
+        let lacks_records =
+            |store: &StoreId| !self.replicas[store.0 as usize].has_all(&self.committed);
+        let eligible = self.eligible();
+        if !eligible.is_empty() && eligible.iter().all(lacks_records) {
+            return Err("I2: every eligible store lacks a committed record".to_owned());
+        }
+        for store in eligible {
+            if lacks_records(&store) && !self.rolled_back_members().contains(&store) {
                 return Err(format!("I2: eligible store {} lacks a committed record", store.0));
             }
         }

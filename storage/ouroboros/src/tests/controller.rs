@@ -2,6 +2,7 @@
 
 mod last_head;
 mod liveness;
+mod rollbacks;
 
 use crate::table::{CircleNumber, Destination};
 use crate::{
@@ -62,7 +63,13 @@ impl Fixture {
         let partition = PartitionId::new(1, partition);
         let epoch = self.table.row(partition).unwrap().next_epoch();
         let log = LogEnd { epoch: LeaderEpoch(last_epoch), end: Offset(end) };
-        let sealed = Sealed { epoch, incarnation: INCARNATION, log };
+        let sealed = Sealed {
+            epoch,
+            incarnation: INCARNATION,
+            log,
+            committed: Offset::ZERO,
+            has_crashed: false,
+        };
         self.controller.record(ControllerEvent::Sealed(StoreId(store), partition, sealed));
     }
 

@@ -1,10 +1,12 @@
-//! Random histories of a cluster: lost, late and repeated messages, restarts, and moves.
+//! Random histories of a cluster: lost, late and repeated messages, restarts, moves, and disks that go back.
 
-use super::cluster::{Circle, Cluster, ClusterCounts, Control, TIMEOUT, partition};
+use super::cluster::{Circle, Cluster, ClusterCounts, Control, Restart, TIMEOUT, partition};
+use super::replica::Snapshot;
 use super::{report, seeds};
 use crate::{ControllerEvent, MemberEvent, OuroborosMutation};
 use pyralog_env::MonotonicTime;
 use pyralog_model::StoreId;
+use std::collections::BTreeMap;
 
 const STEPS: u64 = 5_000;
 
@@ -47,12 +49,23 @@ const WORLDS: [World; 6] = [
     World { name: "from 1 copy to 3", circles: &[&[0, 1, 2]], min_in_sync: 1, has_one_copy: true },
 ];
 
+/// What can happen to the disk of a store that is down.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Disks {
+    /// The stores trust their disks. Only then are the logs of their members often far apart.
+    Reliable,
+    /// Stores stop cleanly, crash, or return from a snapshot.
+    GoBack,
+}
+
 struct Walk {
     cluster: Cluster,
     next_value: u32,
     /// Faults in 1,000 steps.
     faults: u64,
     has_producers: bool,
+    disks: Disks,
+    snapshots: BTreeMap<StoreId, Snapshot>,
 }
 
 impl Walk {
@@ -158,9 +171,23 @@ impl Walk {
         }
         if self.cluster.down.contains(&a) {
             let forgotten = self.cluster.random.below(12);
-            self.cluster.start(a, forgotten);
+            let restart = self.restart_of(a);
+            self.cluster.start_after(restart, a, forgotten);
         }
         self.cluster.connect(a, b);
+    }
+
+    fn restart_of(&mut self, store: StoreId) -> Restart {
+        if self.disks == Disks::Reliable {
+            return Restart::PowerFailure;
+        }
+        let snapshot = self.snapshots.get(&store);
+        let snapshot = snapshot.filter(|snapshot| self.cluster.may_roll_back(store, snapshot));
+        match (self.cluster.random.below(10), snapshot) {
+            (0..=5, Some(snapshot)) => Restart::RollBack(snapshot.clone()),
+            (6..=7, _) => Restart::CleanStop,
+            _ => Restart::PowerFailure,
+        }
     }
 
     fn deliver_control(&mut self) {
@@ -209,6 +236,9 @@ impl Walk {
             return;
         }
         cluster.assign(store);
+        if self.disks == Disks::GoBack && cluster.random.chance(10) {
+            self.snapshots.insert(store, cluster.replica(store).snapshot());
+        }
         if cluster.random.chance(10) {
             cluster.delete_old_records(store);
         }
@@ -286,13 +316,22 @@ impl Walk {
 fn run(
     seed: u64,
     world: World,
+    disks: Disks,
     mutation: Option<OuroborosMutation>,
 ) -> Result<ClusterCounts, String> {
     let cluster = match world.has_one_copy {
         true => Cluster::from_one_copy(seed, world.circles[0], mutation),
         false => Cluster::new(seed, world.circles, world.min_in_sync, mutation),
     };
-    let mut walk = Walk { cluster, next_value: 0, faults: 0, has_producers: true };
+    let mut walk = Walk {
+        cluster,
+        next_value: 0,
+        faults: 0,
+        has_producers: true,
+        disks,
+        snapshots: BTreeMap::new(),
+    };
+    walk.cluster.reports_crashes = disks == Disks::GoBack;
     for circle in 0..world.circles.len() {
         walk.cluster.add_controller(circle, StoreId(1));
     }
@@ -327,7 +366,7 @@ fn committed_records_survive_random_histories() {
         let seeds = seeds(200, 20_000);
         let histories = seeds.end - seeds.start;
         for seed in seeds {
-            let counts = run(seed, world, None);
+            let counts = run(seed, world, Disks::Reliable, None);
             let counts =
                 counts.unwrap_or_else(|wrong| panic!("{}, seed {seed}: {wrong}", world.name));
             total.commits += counts.commits;
@@ -355,11 +394,26 @@ fn committed_records_survive_random_histories() {
     assert_ne!(lower_epochs, Some(0), "no append of a lower epoch after a truncation");
 }
 
+#[test]
+fn committed_records_survive_disks_that_go_back() {
+    let (mut histories, mut losses, mut waits) = (0, 0, 0);
+    for seed in seeds(1_000, 100_000) {
+        let world = WORLDS[seed as usize % WORLDS.len()];
+        let counts = run(seed, world, Disks::GoBack, None);
+        let counts = counts.unwrap_or_else(|wrong| panic!("{}, seed {seed}: {wrong}", world.name));
+        (histories, losses, waits) = (histories + 1, losses + counts.losses, waits + counts.waits);
+    }
+    report(&format!(
+        "{histories} histories: {losses} roll-backs of committed records, {waits} waits"
+    ));
+    assert!(histories == 1 || losses > 0 && waits > 0);
+}
+
 /// The first history in which a planted bug breaks an invariant.
-fn catch(mutation: OuroborosMutation, histories: u64) -> Option<String> {
+fn catch(mutation: OuroborosMutation, disks: Disks, histories: u64) -> Option<String> {
     (0..histories).find_map(|seed| {
         let caught = |world: &World| {
-            run(seed, *world, Some(mutation)).err().map(|wrong| (world.name, wrong))
+            run(seed, *world, disks, Some(mutation)).err().map(|wrong| (world.name, wrong))
         };
         let (world, wrong) = WORLDS.iter().find_map(caught)?;
         Some(format!("{world}, history {seed}: {wrong}"))
@@ -390,8 +444,14 @@ fn deliberate_bugs_are_detected() {
         Bug::SourceSyncIgnored,
         Bug::StableBeforeSync,
         Bug::WithdrawnOffsetsReused,
+        Bug::CrashedMemberSuffices,
+        Bug::CrashedMemberStays,
     ] {
-        let caught = catch(mutation, 1_000);
+        let disks = match mutation {
+            Bug::CrashedMemberSuffices | Bug::CrashedMemberStays => Disks::GoBack,
+            _ => Disks::Reliable,
+        };
+        let caught = catch(mutation, disks, 1_000);
         let caught = caught.unwrap_or_else(|| panic!("{mutation:?} was not detected"));
         report(&format!("{mutation:?} is caught: {caught}"));
     }

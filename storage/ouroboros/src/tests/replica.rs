@@ -59,10 +59,22 @@ pub struct ReplicaCounts {
     pub withdrawals: u64,
 }
 
+/// The disk of a running store at some moment.
+#[derive(Debug, Clone)]
+pub struct Snapshot {
+    pub log_start: u64,
+    pub log: Vec<Record>,
+    committed: Offset,
+}
+
 pub struct Replica {
     pub store: StoreId,
     pub incarnation: MemberIncarnation,
     pub member: Member,
+    /// The first start after the last crash.
+    pub intact_since: BootNumber,
+    /// The first start after the last roll-back.
+    pub rolled_back_before: BootNumber,
     /// The offset of the first record in `log`.
     pub log_start: u64,
     /// The durable records.
@@ -102,6 +114,8 @@ impl Replica {
             store,
             incarnation,
             member: member.with_mutation(mutation),
+            intact_since: BootNumber(0),
+            rolled_back_before: BootNumber(0),
             log_start: 0,
             log: Vec::new(),
             leads: None,
@@ -479,7 +493,30 @@ impl Replica {
         self.completions.clear();
         let boot = BootNumber(self.incarnation.boot.0 + 1);
         self.incarnation = MemberIncarnation { boot, generation: 1 };
+        self.intact_since = boot;
         self.reset_member(Offset::ZERO);
+    }
+
+    /// Restarts the store after a clean stop, which stores the commit offset.
+    pub fn restart_cleanly(&mut self, random: &mut SeededRandom) {
+        let (intact_since, committed) = (self.intact_since, self.member.committed());
+        self.restart_store(random);
+        self.intact_since = intact_since;
+        self.reset_member(committed);
+    }
+
+    pub fn snapshot(&self) -> Snapshot {
+        let (log_start, log) = (self.log_start, self.log.clone());
+        Snapshot { log_start, log, committed: self.member.committed() }
+    }
+
+    /// Restarts the store from a snapshot. For the store, that is a power failure.
+    pub fn roll_back(&mut self, snapshot: Snapshot, random: &mut SeededRandom) {
+        self.restart_store(random);
+        self.rolled_back_before = self.incarnation.boot;
+        (self.log_start, self.log) = (snapshot.log_start, snapshot.log);
+        self.committed_max = snapshot.committed;
+        self.reset_member(snapshot.committed);
     }
 
     fn reset_member(&mut self, committed: Offset) {

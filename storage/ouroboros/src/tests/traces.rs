@@ -3,6 +3,7 @@
 
 mod overlapping_syncs;
 mod return_of_the_head;
+mod rollbacks;
 
 use super::cluster::{Cluster, partition};
 use crate::table::{Activation, ChainMember, Destination};

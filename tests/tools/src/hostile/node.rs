@@ -85,6 +85,7 @@ pub async fn start(folder: &Path, sockets: &Sockets) -> Result<NodeTree> {
         }),
         pyramid: Some(PyramidArguments {
             further_journals: Vec::new(),
+            intact_since: Default::default(),
             small_cluster_pyramids: 1,
             tier: None,
             mirror_sources_dir: None,

@@ -105,7 +105,13 @@ impl Simulation {
                     let end = Offset(self.end - u64::from(!is_head));
                     let log = LogEnd { epoch: row.epoch, end };
                     let log = *self.ends.entry((store, *partition)).or_insert(log);
-                    let sealed = Sealed { epoch: row.next_epoch(), incarnation, log };
+                    let sealed = Sealed {
+                        epoch: row.next_epoch(),
+                        incarnation,
+                        log,
+                        committed: Offset::ZERO,
+                        has_crashed: false,
+                    };
                     ControllerEvent::Sealed(store, *partition, sealed)
                 } else if !row.is_sealing
                     && !row.is_eligible(store)

@@ -26,6 +26,8 @@ const TOKENS_MAX: usize = 4;
 pub struct NodeFile {
     pub store: StoreId,
     pub boot: u64,
+    /// The first start after the last crash.
+    pub intact_since: u64,
     pub cluster: Option<ClusterId>,
     pub number: Option<NodeNumber>,
     tokens: Vec<StartToken>,
@@ -82,6 +84,7 @@ impl Node {
                 (u128::from(random.seed()) << 64 | u128::from(random.seed())) << 8 | host as u128,
             ),
             boot: 0,
+            intact_since: 0,
             cluster: (host == OBELISK_HOST).then_some(setup.id),
             number: None,
             tokens: Vec::new(),
@@ -154,12 +157,19 @@ impl Node {
         note(format_args!("{self} is killed"));
         self.end_process(true);
         self.disk().files.kill_process();
+        self.record_crash();
     }
 
     pub fn cut_power(&self) {
         note(format_args!("{self} loses its power"));
         self.end_process(false);
         self.disk().files.crash(self.random.seed());
+        self.record_crash();
+    }
+
+    fn record_crash(&self) {
+        let mut file = self.file.lock().unwrap();
+        file.intact_since = file.boot + 1;
     }
 
     /// Stops the process cleanly.

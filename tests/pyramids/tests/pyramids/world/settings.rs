@@ -166,8 +166,10 @@ fn pyramid_arguments(
     entropy: &dyn Entropy,
     kafka: TcpListener,
 ) -> PyramidArguments {
+    let file = start.file.lock().unwrap().clone();
     PyramidArguments {
-        further_journals: start.file.lock().unwrap().further_journals.clone(),
+        further_journals: file.further_journals,
+        intact_since: BootNumber(file.intact_since << 32),
         log_options: LogOptions {
             wal_file_bytes: 64 << 10,
             needs_all_wal_files: true,
