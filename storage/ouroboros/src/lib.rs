@@ -25,7 +25,9 @@ pub use configuration::{Assignment, Configuration, MemberIncarnation};
 pub use controller::{
     Controller, ControllerEffect, ControllerEvent, EpochObstacle, PartitionPlacement,
 };
-pub use epoch_gap::{epoch_after_gap, is_epoch_gap, last_epoch_before_gap, last_epoch_with_gap_to};
+pub use epoch_gap::{
+    epoch_after_crash, epoch_after_gap, is_epoch_gap, last_epoch_before_gap, last_epoch_with_gap_to,
+};
 pub use member::{
     CatchUp, CaughtUp, Chunk, FollowMode, LogEnd, Member, MemberEffect, MemberEvent, MemberMessage,
     Sealed, Session, Ticket,

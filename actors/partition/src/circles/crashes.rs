@@ -1,10 +1,13 @@
 //! What a crash means for the replicas of this node: the disk may have gone back to a snapshot.
 //!
 //! The controller decides whether such a replica has all committed records. This node only says that it has crashed.
+//! Nothing can check an only copy. It skips some epochs, so that consumers can notice lost records.
 
 use super::{Circle, Circles, Report};
-use pyralog_model::{BootNumber, PartitionId, StoreId};
-use pyralog_ouroboros::EpochObstacle;
+use pyralog_log::LogError;
+use pyralog_model::{BootNumber, Durability, PartitionId, StoreId};
+use pyralog_ouroboros::{EpochObstacle, epoch_after_crash};
+use std::cmp::Reverse;
 
 impl Circles {
     /// True if this node has crashed, and no chain of the partition has admitted its replica since.
@@ -15,6 +18,32 @@ impl Circles {
         !self.circles_with_replicas().iter().any(|circle| {
             circle.table.read(|table| table.was_member_since(id, self.0.store, since))
         })
+    }
+
+    /// If this start follows a crash, the partitions with one copy skip the epochs that lost records may have had.
+    pub(super) async fn skip_epochs_after_crash(&self) -> Result<(), LogError> {
+        // The upper half of a boot number counts the starts, and the lower half is random.
+        let boot = self.0.arguments.links.identity().get().boot.0;
+        let follows_crash = boot >> 32 == self.0.arguments.intact_since.0 >> 32;
+        let Some(store) = self.registry().store().filter(|_| follows_crash) else { return Ok(()) };
+        let directory = self.hub().directory();
+        let single =
+            store.partition_ids().into_iter().filter(|id| !self.is_shared(&directory, *id));
+        let mut logs = Vec::from_iter(single.filter_map(|id| store.partition(id)));
+        // Other logs store each epoch before they use it.
+        logs.retain(|log| log.durability() == Durability::Fsync);
+        // Only an epoch above all earlier ones costs a sync.
+        logs.sort_by_cached_key(|log| Reverse(log.highest_epoch()));
+        for log in logs {
+            match store.raise_epoch(&log, epoch_after_crash(log.highest_epoch(), boot as u32)).await
+            {
+                Ok(()) => {}
+                // The node must serve reads and deletions.
+                Err(LogError::DiskFull { .. }) => break,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// Tells the controller not to wait for a replica that cannot run.

@@ -86,6 +86,7 @@ impl Circles {
             move || io::Result::Ok((RestoreState::read(&*disk, &file)?, disk.exists(&file)?));
         let (state, has_groups_file) = tokio::task::spawn_blocking(read).await??;
         self.skip_epochs_of_single_copies(&state.partitions).await.map_err(io::Error::other)?;
+        self.skip_epochs_after_crash().await.map_err(io::Error::other)?;
         // The loss of a disk says nothing about the age of the data directory.
         let is_old = state.has_lost_groups || state.skipped_boots > 0;
         self.0.restore.is_known.store(is_old && !state.partitions.is_empty(), Ordering::Release);
@@ -218,7 +219,7 @@ impl Circles {
         ids.filter(|id| self.is_shared(directory, *id)).collect()
     }
 
-    fn is_shared(&self, directory: &Directory, id: PartitionId) -> bool {
+    pub(super) fn is_shared(&self, directory: &Directory, id: PartitionId) -> bool {
         is_replicated(directory, id) && earlier_stores_of(directory, id) != [self.0.store]
     }
 
