@@ -501,7 +501,10 @@ impl Member {
                 }
             }
             MemberMessage::MatchResponse { session, found, log_start, source_end, overlaps } => {
-                if self.is_current(session) {
+                // The disk of the source can have gone back since the controller gave the order.
+                let has_gone_back = self.order.is_some_and(|order| source_end < order.start)
+                    && !self.mutation.is(OuroborosMutation::RolledBackSourceFollowed);
+                if self.is_current(session) && !has_gone_back {
                     (self.source_end, self.source_overlaps) = (source_end, overlaps);
                     self.on_match_response(found, log_start, effects);
                 }

@@ -48,6 +48,8 @@ pub enum OuroborosMutation {
     CrashedMemberSuffices,
     /// A member that has crashed stays in the chain, although its log is shorter than the complete ones.
     CrashedMemberStays,
+    /// A learner carries out an order although its source has lost records since.
+    RolledBackSourceFollowed,
     // The following bugs concern the callers of this crate. The simulation contains them.
     /// All stores of the new circle are eligible after a move.
     #[cfg(any(test, debug_assertions))]

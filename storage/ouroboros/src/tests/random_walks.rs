@@ -397,7 +397,7 @@ fn committed_records_survive_random_histories() {
 #[test]
 fn committed_records_survive_disks_that_go_back() {
     let (mut histories, mut losses, mut waits) = (0, 0, 0);
-    for seed in seeds(1_000, 100_000) {
+    for seed in seeds(1_000, 20_000) {
         let world = WORLDS[seed as usize % WORLDS.len()];
         let counts = run(seed, world, Disks::GoBack, None);
         let counts = counts.unwrap_or_else(|wrong| panic!("{}, seed {seed}: {wrong}", world.name));

@@ -428,8 +428,10 @@ impl Replica {
     fn check_truncation(&mut self, end: u64) {
         if end < self.committed_max.0 {
             self.violation = Some(format!(
-                "I6: store {} truncates to {end}, below its commit offset {}",
-                self.store.0, self.committed_max.0
+                "I6: store {} truncates to {end}, below its commit offset {}, in {:?}",
+                self.store.0,
+                self.committed_max.0,
+                self.member.assignment()
             ));
         }
     }

@@ -1,9 +1,9 @@
-//! A disk that goes back while the only other complete store is down.
+//! Disks that go back to a snapshot.
 
 use super::super::cluster::{Restart, TIMEOUT};
 use super::{STORES, Trace, check};
-use crate::{ControllerEvent, OuroborosMutation};
-use pyralog_model::StoreId;
+use crate::{CatchUp, ControllerEvent, MemberEvent, OuroborosMutation};
+use pyralog_model::{LeaderEpoch, Offset, StoreId};
 
 /// Lets the controller work for three timeouts. Only these stores run.
 fn control(trace: &mut Trace, stores: &[StoreId]) -> Result<(), String> {
@@ -49,6 +49,36 @@ fn rolled_back_store_has_a_majority(mutation: Option<OuroborosMutation>) -> Resu
     assert_eq!(trace.cluster.eligible(), [zero, one], "store 0 has copied the record");
     assert_eq!(trace.cluster.replica(zero).member.committed().0, 1);
     Ok(())
+}
+
+/// The learner 2 gets an order to copy the log of store 0, whose disk has gone back meanwhile.
+fn source_goes_back_after_an_order(mutation: Option<OuroborosMutation>) -> Result<(), String> {
+    let mut trace = Trace::new(&[0, 1, 2], mutation);
+    let all @ [zero, one, two] = [STORES[0], STORES[1], STORES[2]];
+    trace.activate(1, &all);
+    trace.apply(&all);
+    trace.settle(&all)?;
+    let snapshot = trace.cluster.replica(zero).snapshot();
+    trace.cluster.replica(zero).produce(7);
+    trace.settle(&all)?;
+    trace.seal();
+    trace.apply(&all);
+    trace.settle(&all)?;
+    trace.activate(2, &[zero, one]);
+    trace.cluster.stop(zero);
+    trace.cluster.start_after(Restart::RollBack(snapshot), zero, 0);
+    trace.cluster.connect(zero, two);
+    trace.apply(&all);
+    let order = CatchUp { epoch: LeaderEpoch(3), source: zero, start: Offset(1) };
+    trace.cluster.replica(two).step(MemberEvent::CatchUp(order));
+    trace.settle(&all)?;
+    assert_eq!(trace.cluster.replica(two).end(), 1);
+    Ok(())
+}
+
+#[test]
+fn a_learner_does_not_follow_a_source_that_has_gone_back() {
+    check(OuroborosMutation::RolledBackSourceFollowed, source_goes_back_after_an_order);
 }
 
 #[test]
