@@ -6,12 +6,9 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// The number of Pyramids at the start.
 pub const PYRAMIDS: usize = 3;
-/// Two nodes that dial each other at once can close both connections within this time. They then dial again.
-pub const LINK_RACE_TIME: Duration = Duration::from_millis(20);
 
 /// The processes and the plans of the Pyramids, in the order of their start.
 #[derive(Debug)]
@@ -136,12 +133,7 @@ impl PyramidProcesses {
         let expect: Vec<bool> = self.pyramids.iter().map(Option::is_some).collect();
         let running = || (0..expect.len()).filter(|at| expect[*at]);
         let all_see = || running().all(|at| self.seen_by(at).is_some_and(|seen| seen == expect));
-        let connected = wait::holds(READY_TIMEOUT, || {
-            all_see() && {
-                std::thread::sleep(LINK_RACE_TIME);
-                all_see()
-            }
-        });
+        let connected = wait::holds(READY_TIMEOUT, all_see);
         let seen: Vec<_> = running().map(|at| self.seen_by(at)).collect();
         ensure!(connected, "running are {expect:?}, but the nodes see {seen:?}\n{}", self.tails());
         Ok(())

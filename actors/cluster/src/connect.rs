@@ -86,19 +86,21 @@ pub(crate) async fn connect_socket(
     Err(last_error.into())
 }
 
-/// The handshake of the node that dialled, for a control link.
+/// The handshake of the node that dialled, for a control link. The link enters the table before the peer gets
+/// the proof, so the peer accepts no connection that this node will refuse.
 pub(crate) async fn dial_link(
     links: &Arc<LinkContext>,
     stream: &mut NodeSocket,
     address: SocketAddr,
 ) -> Result<LinkGuard, ConnectError> {
-    let (peer, answer) = authenticate(links, stream, address, LinkKind::Control, &[]).await?;
-    let peer = with_address(peer, address);
+    let admit = |peer| register(links, with_address(peer, address), true);
+    let (guard, answer) =
+        authenticate(links, stream, address, LinkKind::Control, &[], admit).await?;
     if answer == Err(HandshakeError::RefusedByPeer(LinkRefusal::AlreadyLinked)) {
-        return Err(ConnectError::AlreadyLinked(Box::new(peer)));
+        return Err(ConnectError::AlreadyLinked(Box::new(guard.link.identity())));
     }
     answer?;
-    register(links, peer, true)
+    Ok(guard)
 }
 
 /// The handshake of the node that dialled, for a stream to `service`.
@@ -109,39 +111,41 @@ pub(crate) async fn dial_stream(
     service: u16,
 ) -> Result<PeerIdentity, ConnectError> {
     let request = StreamRequest { service }.encode();
-    let (peer, answer) = authenticate(links, stream, address, LinkKind::Bulk, &request).await?;
+    let (peer, answer) = authenticate(links, stream, address, LinkKind::Bulk, &request, Ok).await?;
     answer?;
     Ok(with_address(peer, address))
 }
 
 /// Like `exchange_proofs`. Replaces the connection by one with TLS if the peer requires that.
-async fn authenticate(
+async fn authenticate<T>(
     links: &LinkContext,
     stream: &mut NodeSocket,
     address: SocketAddr,
     kind: LinkKind,
     request: &[u8],
-) -> Result<(LinkIdentity, Result<(), HandshakeError>), ConnectError> {
-    match (exchange_proofs(links, stream, kind, request).await, links.tls.get()) {
+    admit: impl Fn(LinkIdentity) -> Result<T, ConnectError> + Copy,
+) -> Result<(T, Result<(), HandshakeError>), ConnectError> {
+    match (exchange_proofs(links, stream, kind, request, admit).await, links.tls.get()) {
         (Err(error), Some(tls)) if error.refusal() == Some(LinkRefusal::TlsRequired) => {
             let plain = timeout(CONNECT_TIMEOUT, Connection::connect(address))
                 .await
                 .map_err(|_| ConnectError::TimedOut)??;
             *stream = NodeSocket::Tcp(tls.connect(plain).await?);
-            exchange_proofs(links, stream, kind, request).await
+            exchange_proofs(links, stream, kind, request, admit).await
         }
         (result, _) => result,
     }
 }
 
-/// The dialler's side of the preamble. `request` is sent with the proof. Returns the proven
-/// identity of the peer, and its last answer.
-async fn exchange_proofs(
+/// The dialler's side of the preamble. `request` is sent with the proof. `admit` gets the proven identity
+/// of the peer before that. Returns the result of `admit`, and the peer's last answer.
+async fn exchange_proofs<T>(
     links: &LinkContext,
     stream: &mut NodeSocket,
     kind: LinkKind,
     request: &[u8],
-) -> Result<(LinkIdentity, Result<(), HandshakeError>), ConnectError> {
+    admit: impl Fn(LinkIdentity) -> Result<T, ConnectError> + Copy,
+) -> Result<(T, Result<(), HandshakeError>), ConnectError> {
     let authenticated = async {
         let nonce = links.new_nonce();
         let _pending = links.pending_nonces.insert(nonce);
@@ -157,9 +161,10 @@ async fn exchange_proofs(
                 return Err(error.into());
             }
         };
+        let admitted = admit(peer)?;
         stream.write_all(&[&proof, request].concat()).await?;
         let answer = read::<ANSWER_BYTES>(stream).await?;
-        Ok((peer, handshake.on_final_answer(&answer)))
+        Ok((admitted, handshake.on_final_answer(&answer)))
     };
     timeout(HANDSHAKE_TIMEOUT, authenticated).await.unwrap_or(Err(ConnectError::TimedOut))
 }

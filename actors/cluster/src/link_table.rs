@@ -1,7 +1,8 @@
 //! The links of this process: at most one per peer process.
 //!
-//! When two nodes dial each other at the same time, both keep the connection that the node with
-//! the lower store id dialled. Each node decides this alone.
+//! A dialler adds its link before it sends its proof, and the acceptor when it has the proof. So two nodes that dial
+//! each other at once see the conflict before either connection is in use. The node with the higher store id then gives
+//! up its own connection, which the other node refuses.
 
 use crate::connection::{LinkConnection, LinkState};
 use crate::detector::heartbeat_delay;
@@ -74,16 +75,17 @@ impl LinkTable {
             LinkState::Opening => true,
             LinkState::Up | LinkState::Silent => false,
         };
-        let lower_store_dialled =
-            if is_outbound { self.local < peer.store } else { peer.store < self.local };
-        let same_direction = old.is_outbound == is_outbound;
-        if is_opening && (same_direction || lower_store_dialled) {
+        if is_outbound {
+            // The peer may use the old connection already.
+            return Err(LinkRefusal::AlreadyLinked);
+        }
+        if is_opening && (!old.is_outbound || peer.store < self.local) {
             // The dialler has given up the old connection, or both nodes dialled at once.
             old.close();
             return Ok(());
         }
         let is_quiet = self.clock.monotonic().since(old.connection.last_heard()) > quiet_max;
-        if !is_opening && is_quiet && !is_outbound {
+        if !is_opening && is_quiet {
             // The old session must end before a new one begins. The peer will dial again.
             old.close();
         }
@@ -150,18 +152,27 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_dial_each_other_at_once_keep_the_same_connection() {
-        for order in [[true, false], [false, true]] {
-            let (low, _) = table(1);
-            let (high, _) = table(2);
-            for (table, local, other) in [(&low, 1, 2), (&high, 2, 1)] {
-                for dialled_by_low in order {
-                    let _ = table.insert(peer(other), dialled_by_low == (local == 1));
+    fn nodes_that_dial_each_other_at_once_accept_one_connection_and_keep_it() {
+        // Each entry is a step of the connection that this node dials: its own insert, then that of its peer.
+        let orders = [[0, 0, 1, 1], [0, 1, 0, 1], [0, 1, 1, 0]];
+        for order in orders.into_iter().flat_map(|order| [order, order.map(|node| 1 - node)]) {
+            let tables = [table(0).0, table(1).0];
+            let (mut dialled, mut accepted) = ([None, None], Vec::new());
+            for node in order {
+                let other = 1 - node;
+                match dialled[node].take() {
+                    None => dialled[node] = Some(tables[node].insert(peer(other as u128), true)),
+                    Some(Ok(outbound)) => {
+                        if let Ok(inbound) = tables[other].insert(peer(node as u128), false) {
+                            accepted.push([outbound, inbound]);
+                        }
+                    }
+                    // The peer gets no proof.
+                    Some(Err(_)) => (),
                 }
-                let link = table.find(StoreId(other), BootNumber(1)).unwrap();
-                assert_eq!(link.is_outbound, local == 1, "the low node dialled");
-                assert!(!link.connection.is_closed());
             }
+            assert_eq!(accepted.len(), 1, "{order:?}");
+            assert!(accepted[0].iter().all(|link| !link.connection.is_closed()), "{order:?}");
         }
     }
 

@@ -1,10 +1,9 @@
 //! The nodes of a cluster: their start, their faults and their files.
 
 use crate::security::ClientIdentity;
-use crate::{Bucket, JsonValue, advance, eventually, network, new_folder, note};
+use crate::{Bucket, JsonValue, eventually, network, new_folder, note};
 use pyralog_tests::node::{NodePlan, READY_TIMEOUT, Role, ServerProcess};
 use pyralog_tests::ports;
-use pyralog_tests::pyramids::LINK_RACE_TIME;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -269,13 +268,6 @@ impl Cluster {
     /// Waits until each running Pyramid sees all of them.
     #[track_caller]
     pub fn wait_connected(&self) {
-        self.wait_seen();
-        advance(LINK_RACE_TIME);
-        self.wait_seen();
-    }
-
-    #[track_caller]
-    fn wait_seen(&self) {
         let running = self.running();
         for name in &running {
             let seen_up = || {
