@@ -88,6 +88,9 @@ pub use cli::main;
 pub use cli::main_in;
 #[doc(hidden)]
 pub use simulation::Simulation;
+// The seeded runs of whole Pyramids start and stop their nodes with these.
+#[doc(hidden)]
+pub use node::{NodeExit, RunningNode};
 // The tests compare these tables with the documentation and with a running node.
 #[doc(hidden)]
 pub use config::{ConfigSection, KEYS};

@@ -6,7 +6,7 @@ use crate::config::NodeSettings;
 use crate::credentials::NodeCredentials;
 use crate::data_directory::{LostDisks, open_data_directory};
 use crate::listeners::Listeners;
-use crate::node::{NodeExit, NodeStartOptions, RunningNode};
+use crate::node::{NodeExit, NodeStartOptions, RunningNode, start_node};
 use pyralog_datadir::{DataDirectory, DataDirectoryError};
 use pyralog_directory::{Directory, FeatureLevel};
 use pyralog_env::{Clock, Entropy, RealClock, RealDisk, RealEntropy};
@@ -95,7 +95,7 @@ impl NodeLaunch<'_> {
             debug_faults,
             simulation,
         };
-        let running = Arc::new(RunningNode::start(options).await?);
+        let running = Arc::new(start_node(options).await?);
         let (progress, stop_request) = (watch::Sender::default(), Arc::new(Notify::new()));
         let node = EmbeddedNode {
             running: Arc::clone(&running),

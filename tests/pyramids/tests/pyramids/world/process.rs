@@ -1,26 +1,21 @@
-//! One process of a node: its threads, its runtime and its supervision tree. It starts, joins and stops
-//! in the same steps as `bin/pyralog`.
+//! One process of a node: its threads, its runtime and its supervision tree.
 
 use super::node::NodeFile;
-use super::settings::{
-    ClusterSetup, DATA_DIRECTORY, SEGMENT_BYTES, client_listener, node_arguments,
-};
+use super::settings::{ClusterSetup, SEGMENT_BYTES, client_listener, node_arguments};
 use super::{BucketClient, NodeDisk};
 use crate::report::{self, fail};
 use crate::workload::Account;
 use crate::workload::messages::host_auditors;
+use pyralog::RunningNode;
 use pyralog_cluster::SimulatedNetwork;
 use pyralog_counter::slots::BufferedSource;
 use pyralog_directory::Directory;
-use pyralog_disk::DiskHealth;
-use pyralog_model::{ErrorCode, PartitionId, StartToken};
-use pyralog_partition::{StoreHandle, groups_file, mark_restored};
-use pyralog_pharaoh::NodeStart;
+use pyralog_model::{PartitionId, StartToken};
+use pyralog_partition::StoreHandle;
 use pyralog_scheduler::SimProcess;
 use pyralog_shen::Shen;
-use pyralog_trees::{NodeInternals, NodeTree, start_node_with};
+use pyralog_trees::{NodeInternals, NodeTree};
 use std::net::{SocketAddr, TcpListener};
-use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -28,10 +23,6 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
-/// A node that was accepted before serves its data if no Obelisk has answered in this time.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Clients wait this long for an answer.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -205,84 +196,60 @@ impl NodeProcess {
     /// Never returns: the fixture kills the threads after a clean stop, too.
     async fn run(&self, start: ProcessStart, kafka: TcpListener, http: TcpListener) {
         let name = &start.name;
-        if start.file.lock().unwrap().is_restored {
-            let groups = groups_file(&Path::new(DATA_DIRECTORY).join("pyramid"));
-            mark_restored(&start.disk, &groups).expect("the disk works");
-        }
         let arguments = node_arguments(&start, kafka, http);
-        let registration = arguments.registration.clone();
         let internals = NodeInternals {
             slots: Arc::new(BufferedSource),
             actors_segment_bytes: SEGMENT_BYTES,
             opened_store: Some(self.store.clone()),
         };
-        let tree = start_node_with(arguments, internals).await;
-        let tree = tree.unwrap_or_else(|error| fail(format_args!("{name} cannot start: {error}")));
-        self.running.get_or_init(|| (Handle::current(), tree.clone()));
-        let mut health = tree.health.watch();
+        // `was_clean` only matters to a restored Obelisk, and the faults restore only Pyramids.
+        let is_restored = start.file.lock().unwrap().is_restored;
+        let node = RunningNode::start(arguments, internals, is_restored, false).await;
+        let node = node.unwrap_or_else(|error| fail(format_args!("{name} cannot start: {error}")));
+        self.running.get_or_init(|| (Handle::current(), node.parts().clone()));
         let serving = async {
-            let joining = join_or_serve_alone(&tree, &start, registration);
-            tokio::join!(joining, self.serve(&tree), host_actors(&tree, &start));
+            let joining = join_or_serve_alone(&node, &start);
+            tokio::join!(joining, self.serve(&node), host_actors(node.parts(), &start));
             std::future::pending().await
         };
         tokio::select! {
             () = serving => {}
             () = self.stop_request.notified() => {}
-            health = health.wait_for(|health| *health != DiskHealth::Good) => {
-                fail(format_args!("the store of {name} failed: {:?}", *health.unwrap()))
+            exit = node.wait_for_exit() => {
+                fail(format_args!("{name} ended: {exit:?}, {:?}", node.parts().health.get()))
             }
-            outcome = tree.tree.outcome() => fail(format_args!("{name} ended: {outcome:?}")),
         }
-        let _ = timeout(SHUTDOWN_TIMEOUT, stop(&tree)).await;
+        // A full disk makes the shutdown fail. The next start must recover from that.
+        let _ = timeout(SHUTDOWN_TIMEOUT, node.shutdown(SHUTDOWN_TIMEOUT)).await;
         self.advance(ProcessPhase::Ended);
         std::future::pending().await
     }
 
-    async fn serve(&self, tree: &NodeTree) {
-        if let Some(shen) = &tree.shen {
+    async fn serve(&self, node: &RunningNode) {
+        if let Some(shen) = &node.parts().shen {
             shen.view().wait_until_joined().await;
             self.advance(ProcessPhase::Joined);
-            shen.view().wait_until_all_served().await;
         }
+        node.wait_until_serving().await;
         self.advance(ProcessPhase::Ready);
     }
 }
 
-async fn join_or_serve_alone(tree: &NodeTree, start: &ProcessStart, registration: NodeStart) {
+async fn join_or_serve_alone(node: &RunningNode, start: &ProcessStart) {
     let serve_alone = async {
-        sleep(ANSWER_TIMEOUT).await;
+        node.wait_until_unanswered().await;
         let file = start.file.lock().unwrap().clone();
         if file.number.is_some() && !file.is_restored {
-            tree.pharaoh.hub().allow_serving();
+            node.allow_serving();
         }
         std::future::pending().await
     };
     tokio::select! {
-        () = join(tree, start, registration) => {}
+        joined = node.join() => match joined {
+            Ok(membership) => start.file.lock().unwrap().accept(&membership, start.token),
+            Err(error) => fail(format_args!("{} cannot join: {error}", start.name)),
+        },
         () = serve_alone => {}
-    }
-}
-
-async fn join(tree: &NodeTree, start: &ProcessStart, mut registration: NodeStart) {
-    loop {
-        let refusal = match tree.pharaoh.join(registration.clone()).await {
-            Ok(membership) => return start.file.lock().unwrap().accept(&membership, start.token),
-            Err(refusal) => refusal,
-        };
-        if refusal.code != ErrorCode::NodeCopied || !start.file.lock().unwrap().is_restored {
-            fail(format_args!("the cluster rejected {}: {refusal}", start.name));
-        }
-        let mut directory = tree.pharaoh.hub().watch();
-        registration.presented = loop {
-            let token = directory
-                .borrow_and_update()
-                .node_of_store(registration.store)
-                .and_then(|node| node.token);
-            match token.filter(|token| !registration.presented.contains(token)) {
-                Some(newer) => break vec![newer],
-                None => _ = directory.changed().await,
-            }
-        };
     }
 }
 
@@ -301,12 +268,4 @@ async fn host_actors(tree: &NodeTree, start: &ProcessStart) {
     while durable.host::<Account>().await.is_err() || host_auditors(durable).await.is_err() {
         sleep(Duration::from_millis(200)).await;
     }
-}
-
-async fn stop(tree: &NodeTree) {
-    tree.messaging.drain(DRAIN_TIMEOUT).await;
-    if let Some(shen) = &tree.shen {
-        shen.hand_over(HAND_OVER_TIMEOUT).await;
-    }
-    let _ = tree.tree.shutdown(SHUTDOWN_TIMEOUT).await;
 }
