@@ -28,6 +28,7 @@ mod epoch_floor;
 mod findings;
 mod handle;
 mod high_watermark;
+mod job_queue;
 mod journal;
 mod key_index;
 mod metrics;

@@ -6,6 +6,7 @@ use super::disks::StoreLayout;
 use super::epoch_floor::NodeEpochFloor;
 use super::findings::DamageFindings;
 use super::high_watermark::HighWatermark;
+use super::job_queue::send_when_free;
 use super::journal::Journal;
 use super::key_index::{ColdKeySource, KeyIndexJob, KeyIndexes};
 use super::metrics::{StoreGauges, StoreMetrics};
@@ -26,7 +27,7 @@ use pyralog_log::{
 };
 use pyralog_model::{Durability, LeaderEpoch, LogNumber, Offset, PartitionId};
 use std::collections::BTreeMap;
-use std::sync::mpsc::{SyncSender, TrySendError};
+use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
@@ -493,16 +494,9 @@ impl StoreHandle {
         report.await.map_err(|_| self.closed())
     }
 
-    /// Sends a job to a thread. These queues are short and move fast, so a full one is polled.
-    async fn send<T>(&self, queue: &SyncSender<T>, mut job: T) -> Result<(), LogError> {
-        loop {
-            match queue.try_send(job) {
-                Ok(()) => return Ok(()),
-                Err(TrySendError::Disconnected(_)) => return Err(self.closed()),
-                Err(TrySendError::Full(back)) => job = back,
-            }
-            tokio::task::yield_now().await;
-        }
+    /// Sends a job to a thread.
+    async fn send<T>(&self, queue: &SyncSender<T>, job: T) -> Result<(), LogError> {
+        send_when_free(queue, job).await.map_err(|_| self.closed())
     }
 }
 
