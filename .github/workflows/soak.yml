@@ -1,4 +1,4 @@
-# Runs tier 3 of the tests, planted bugs and random seeds each night. See docs/testing.md.
+# Runs tier 3 of the tests, planted bugs, random seeds and an upgrade each night. See docs/testing.md.
 name: Soak
 
 on:
@@ -20,6 +20,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The upgrade builds the last release.
+          fetch-depth: 0
       - name: Free disk space for the build
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - name: Install the Rust of rust-toolchain.toml
@@ -40,8 +42,12 @@ jobs:
       # The tests of power failures and network cuts need root. The time limit includes the build.
       # It is below that of the job, so that a run that hangs still uploads its logs.
       - name: Run .ci/soak
-        timeout-minutes: 320
+        timeout-minutes: 300
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/soak 240
+      - name: Run .ci/upgrade
+        if: ${{ !cancelled() }}
+        timeout-minutes: 30
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/upgrade
       # Only root can read some of the files, and an artifact refuses file names with a colon.
       - name: Pack the logs and seeds
         if: failure()
