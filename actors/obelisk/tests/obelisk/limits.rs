@@ -3,12 +3,12 @@
 use crate::directory::create_log;
 use crate::fixture::{Fixture, node_start};
 use pyralog_cluster::LinkService;
-use pyralog_directory::{DirectoryCommand, FeatureLevel};
+use pyralog_directory::{BackupCommand, DirectoryCommand, FeatureLevel};
 use pyralog_env::WallMillis;
 use pyralog_env::sim::SimClock;
 use pyralog_model::{
-    COLUMNS_MAX, ColumnKind, CounterMode, CounterNumber, ErrorCode, LogNumber, ProducerId, Schema,
-    SchemaColumn, StoreId,
+    COLUMNS_MAX, ClusterId, ColumnKind, CounterMode, CounterNumber, ErrorCode, LogNumber,
+    ProducerId, Schema, SchemaColumn, StoreId,
 };
 use pyralog_obelisk::{ClientService, ObeliskHandle, ObeliskLimits};
 use pyralog_pharaoh::{
@@ -182,5 +182,25 @@ async fn a_full_directory_refuses_additions_until_a_log_is_deleted() {
     let delete = DirectoryCommand::DeleteLog { number: LogNumber(1) };
     running.call(ObeliskRequest::Propose(delete)).await.unwrap();
     running.call(create("b")).await.unwrap();
+    running.stop().await;
+}
+
+#[pyralog_scheduler::test(flavor = "multi_thread")]
+async fn the_restore_of_a_cluster_may_fill_the_directory() {
+    let mut fixture = fixture_with_both_roles(7);
+    fixture.limits.directory_bytes_max = 1;
+    let running = fixture.start().await;
+    let named = vec![("invoices".parse().unwrap(), CounterMode::Exact, 7)];
+    for command in [
+        DirectoryCommand::RaiseLevel { level: FeatureLevel::LATEST },
+        DirectoryCommand::Backup(BackupCommand::BeginClusterRestore {
+            source: ClusterId(9),
+            last_log: LogNumber(5),
+        }),
+        DirectoryCommand::Backup(BackupCommand::RestoreCounters { named, internal: Vec::new() }),
+    ] {
+        running.call(ObeliskRequest::Propose(command)).await.unwrap();
+    }
+    assert_eq!(running.directory().counter_count(), 1);
     running.stop().await;
 }

@@ -37,7 +37,11 @@ fn distributing() -> ClusterPlan {
 
 /// Like [`distributing`], but the last Pyramid runs its own queries alone. It gives the expected results.
 fn start_with_reference() -> Cluster {
-    let cluster = distributing().prepare();
+    start_with_reference_as(distributing())
+}
+
+fn start_with_reference_as(plan: ClusterPlan) -> Cluster {
+    let cluster = plan.prepare();
     cluster.change_node(PYRAMIDS[2], |node| {
         node.variable("PYRALOG_PYRAMID_QUERY_DISTRIBUTION_RECORDS", "0")
     });

@@ -235,6 +235,13 @@ at       2013-01-01 10:00:00
     }
 
     #[test]
+    fn a_name_that_is_too_long_for_a_table_gets_its_own_line() {
+        let long = "x".repeat(70_000);
+        let text = printed(Box::new(TablePrinter::new(vec![column(&long, "BIGINT")])), "[[1]]");
+        assert_eq!(text, format!("── 1 ──\n{long}  1\n"));
+    }
+
+    #[test]
     fn all_pages_have_the_same_column_widths() {
         let rows: Vec<_> = (0..2_500).map(|n| serde_json::json!(["UA", n, null])).collect();
         let text = shown_at(None, &serde_json::Value::from(rows).to_string());

@@ -4,7 +4,7 @@ use super::events::{append_events, create_events};
 use super::session::{Session, query_with_fault};
 use super::{
     FILE_OFFSETS_MIN, PYRAMIDS, REPEATED_TASKS, append, create, create_unfit, distributing, number,
-    start_with_reference, wait_for_files, wait_idle,
+    start_with_reference, start_with_reference_as, wait_for_files, wait_idle,
 };
 use pyralog_simulated::{Cluster, Log, record, simulate};
 use pyralog_tests::batch;
@@ -58,6 +58,16 @@ fn assert_shuffles_agree(cluster: &Cluster, join: &str, queries: impl Iterator<I
         session.assert_agrees(&mut alone, &query, query.contains("ORDER BY"));
         assert_eq!(cluster.metric_at(asked, REPEATED_TASKS), 0.0, "{query}");
     }
+}
+
+#[test]
+fn explain_shows_the_shuffle_on_one_core() {
+    simulate(|| {
+        let cluster = start_with_reference_as(distributing().set("cores", 1));
+        wait_for_files(&create_numbers(&cluster), FILE_OFFSETS_MIN);
+        let query = "SELECT count(*) FROM numbers a JOIN numbers b ON a.n = b.n * 2".to_owned();
+        assert_shuffles_agree(&cluster, DIVIDED_JOIN, [query].into_iter());
+    });
 }
 
 #[test]
