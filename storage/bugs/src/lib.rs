@@ -83,9 +83,9 @@ pub enum ClusterBug {
     /// A new replica of a tiered log does not index the keys in the bucket.
     /// Test: `tiering::moves::an_only_replica_moves_without_local_records`
     ColdKeysAreSkipped,
-    /// The key index of a returning replica takes an invented abort marker for the outcome of a transaction.
+    /// The key index of a returning replica takes a synthetic abort marker for the outcome of a transaction.
     /// Test: `replicas::cold_keys::an_index_has_the_keys_of_a_transaction_whose_marker_the_replica_has_missed`
-    InventedAbortsAreBelieved,
+    SyntheticAbortsAreBelieved,
     /// The key index of a tiered log asks the bucket for the keys of each aborted batch.
     /// Test: `replicas::cold_keys::an_abort_after_the_decided_start_needs_no_request_to_the_bucket`
     LocalAbortsAreCold,

@@ -12,8 +12,8 @@
 //! back. Retention, compaction, deletion of records and the key index stay below it, and a
 //! truncation above it.
 //!
-//! A follower that lacks records which its source has removed gets empty batches and *invented markers*
-//! in their place. An invented marker restores the state of its producer, and always says "abort". So reads
+//! A follower that lacks records which its source has removed gets empty batches and *synthetic markers*
+//! in their place. A synthetic marker restores the state of its producer, and always says "abort". So reads
 //! can hide committed records that the follower had before. All of this lies before the *decided start*,
 //! to which the follower moves its own start before it serves clients. Until then, code that derives lasting
 //! data from the log must consult [`PartitionLog::decided_start`].
@@ -144,7 +144,7 @@ impl PartitionLog {
     /// from the empty batches, and from the last marker of each producer.
     fn read_removed(&self, from: Offset, bytes_max: usize) -> Result<ReplicaRead, LogError> {
         // The lock keeps the start of the log and the files of removed segments unchanged. So every
-        // invented marker lies before the start that the follower gets with it.
+        // synthetic marker lies before the start that the follower gets with it.
         let _file_writer = self.lock_file_writer();
         let (first, log_start, end, last_epoch) =
             self.view(|view| (view.first_offset(), view.log_start, view.end, view.last_epoch));
@@ -219,11 +219,11 @@ impl PartitionLog {
     }
 
     /// The offset from which reads return the true outcomes of transactions. It is not saved, and the
-    /// commit offset may have passed an invented marker before a restart. So it is `None` from
+    /// commit offset may have passed a synthetic marker before a restart. So it is `None` from
     /// `set_replicated` until `raise_decided_start`.
     pub fn decided_start(&self) -> Option<Offset> {
         self.view(|view| {
-            match view.committed.is_some() && !ClusterBug::InventedAbortsAreBelieved.is_planted() {
+            match view.committed.is_some() && !ClusterBug::SyntheticAbortsAreBelieved.is_planted() {
                 true => view.decided_start.map(|decided| decided.max(view.log_start)),
                 false => Some(view.log_start),
             }

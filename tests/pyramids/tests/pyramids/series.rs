@@ -194,7 +194,7 @@ const TRANSACTION_COUNTS: [&str; 13] = [
 ];
 
 const TRANSACTION_BUGS: [ClusterBug; 11] = [
-    ClusterBug::InventedAbortsAreBelieved,
+    ClusterBug::SyntheticAbortsAreBelieved,
     ClusterBug::LogPointHasOpenTransactions,
     ClusterBug::PointHasOpenTransactions,
     ClusterBug::QueryTakesNoPins,

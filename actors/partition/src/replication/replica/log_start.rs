@@ -54,7 +54,7 @@ impl LogStart {
 }
 
 impl Replica {
-    /// A leader has decided this start. The log learns it at once, because it may have invented markers
+    /// A leader has decided this start. The log learns it at once, because it may have synthetic markers
     /// before that offset, and storing the start takes time.
     pub(super) fn learn_start(&mut self, start: Offset) {
         self.log_start.replicated.learn(start);

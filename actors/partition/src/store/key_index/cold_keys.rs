@@ -1,6 +1,6 @@
 //! The keys of records that are only in the bucket.
 //!
-//! A replica gets empty batches for the records that had left its source, and invented markers that can hide
+//! A replica gets empty batches for the records that had left its source, and synthetic markers that can hide
 //! its own earlier records. So the index makes a gap of the empty batches, and of everything that it reads before the
 //! log's decided start. The thread fills that gap from the key sections of the objects.
 

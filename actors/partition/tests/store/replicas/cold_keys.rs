@@ -1,4 +1,4 @@
-//! The key index of a tiered log, on a replica that gets invented markers for what its source has removed.
+//! The key index of a tiered log, on a replica that gets synthetic markers for what its source has removed.
 
 use super::*;
 use pyralog_model::{
@@ -146,7 +146,7 @@ async fn an_index_has_the_keys_of_a_transaction_whose_marker_the_replica_has_mis
 async fn after_a_restart_an_index_waits_for_the_decided_start() {
     let (replica, bucket) = returned_replica().await;
     let replica = replica.restart().await;
-    assert!(replica.writer.log.stable_end() > START, "the invented marker is committed");
+    assert!(replica.writer.log.stable_end() > START, "the synthetic marker is committed");
     replica.connect(&bucket);
     replica.complete_index().await;
     assert_eq!(bucket.requests(), 0);
@@ -170,7 +170,7 @@ async fn an_abort_after_the_decided_start_needs_no_request_to_the_bucket() {
 }
 
 #[pyralog_scheduler::test(flavor = "multi_thread")]
-async fn an_index_that_has_believed_an_invented_marker_is_rebuilt_once() {
+async fn an_index_that_has_believed_a_synthetic_marker_is_rebuilt_once() {
     let (replica, bucket) = returned_replica().await;
     // An earlier release compares with the stored start, and does not have the second marker file.
     let mut replica = replica.rejoin(&bucket).await;

@@ -1,5 +1,5 @@
 //! A node is out while a transaction commits in a tiered log, and while its records leave the other disks.
-//! The node then gets invented abort markers, and its key index must not believe them.
+//! The node then gets synthetic abort markers, and its key index must not believe them.
 
 use super::free_pyramid;
 use super::machines::{Outage, OutageKind};
