@@ -113,6 +113,8 @@ use serde::{Deserialize, Serialize};
 /// The most bytes of a line in a stream of records. It is enough for a record of 16 MB, because base64
 /// encodes three bytes as four characters.
 pub const LINE_BYTES_MAX: usize = 24 << 20;
+/// The longest JSON document in the body of a request, in bytes.
+pub const BODY_BYTES_MAX: usize = 256 << 10;
 
 /// The body of every error response: `{"error": {"code", "message", "remedy"}}`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

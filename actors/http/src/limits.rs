@@ -48,7 +48,7 @@ impl Default for HttpLimits {
             requests_max: 256,
             request_wait_max: Duration::from_secs(10),
             head_bytes_max: 64 * 1024,
-            body_bytes_max: 256 * 1024,
+            body_bytes_max: pyralog_api::BODY_BYTES_MAX,
             line_bytes_max: pyralog_api::LINE_BYTES_MAX,
             head_timeout: Duration::from_secs(30),
             write_timeout: Duration::from_secs(30),

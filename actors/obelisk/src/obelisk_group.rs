@@ -138,16 +138,18 @@ impl ObeliskGroup {
     /// Every command enters the Raft log here. The checks keep out what an Obelisk could not read
     /// again, as a command or in a snapshot.
     async fn propose(&self, command: &ClusterCommand) -> Result<ClusterOutcome, ApiError> {
-        let level = self.state.read().directory.level();
+        let (level, restore) = {
+            let directory = &self.state.read().directory;
+            (directory.level(), directory.cluster_restore())
+        };
         // The old cluster had room for all that its restore adds, although it may have been full.
-        let restore = self.state.read().directory.cluster_restore();
-        let is_listing = matches!(restore, Some((_, RestoreStage::Listing)));
+        let is_restoring = matches!(restore, Some((_, RestoreStage::Listing)));
         let bytes = command.encode_proposal(level)?;
         let _permit = match command {
             // The directory of a follower may lack a deletion. Raft refuses its proposal anyway.
             ClusterCommand::Directory(command)
                 if command.is_addition()
-                    && !is_listing
+                    && !is_restoring
                     && self.raft_state().role == RaftRole::Leader =>
             {
                 Some(self.budget.admit(command, &self.state).await?)

@@ -10,8 +10,9 @@ use pyralog_model::{ColumnKind, Schema, SchemaColumn};
 use pyralog_text::failure::{Failure, FailureStatus};
 use std::collections::BTreeSet;
 
-/// The longest schema in bytes, as a string of JSON. The request that creates a log can have 256 KiB.
+/// The longest schema in bytes, as a string of JSON. The request that creates a log also has its name and settings.
 const SCHEMA_BYTES_MAX: usize = 260_000;
+const _: () = assert!(SCHEMA_BYTES_MAX + 2_000 < pyralog_api::BODY_BYTES_MAX);
 /// A schema is inferred from at most this many rows …
 pub const SAMPLE_ROWS: usize = 1_000;
 /// … and this many bytes.
