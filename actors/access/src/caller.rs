@@ -459,7 +459,7 @@ impl Principal {
     }
 
     fn check_login(&self, directory: &Directory) -> Result<(), ApiError> {
-        if self.name.strip_prefix("User:") == Some(ANONYMOUS) {
+        if self.name.strip_prefix("User:") == Some(ANONYMOUS) && !self.proof.is_stored {
             return self.access.check_accepts_anonymous();
         }
         let ended = self.proof.end(&self.access, directory.access(), &self.name);

@@ -18,6 +18,8 @@ pub(crate) struct LoginProof {
     /// The generation of the user's password, or 0.
     pub(crate) generation: u64,
     pub(crate) expires_ms: Option<i64>,
+    /// The caller has set up work earlier, or on another node. That node has decided whether it needs a login.
+    pub(crate) is_stored: bool,
     /// As in [`LoginToken::ids`].
     ids: Vec<u64>,
     /// A token of the cluster, and the last second in which the cookie has accepted it.
@@ -43,6 +45,7 @@ impl LoginProof {
             subject: token.subject.as_ref().map(|it| format!("User:{it}")),
             generation: token.generation,
             expires_ms: Some(token.expires_ms),
+            is_stored: false,
             ids: token.ids.clone(),
             token: text
                 .starts_with(LoginToken::PREFIX)

@@ -38,6 +38,7 @@ impl Access {
         }
         let mut proof = LoginProof::default();
         proof.subject.clone_from(&stored.subject);
+        proof.is_stored = true;
         let client = stored.address.map(|address| ClientInfo {
             address,
             protocol,

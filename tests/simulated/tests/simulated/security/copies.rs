@@ -19,7 +19,7 @@ fn start(plan: ClusterPlan) -> (Cluster, Cluster) {
     (admin, intern)
 }
 
-fn read(clients: &Cluster, log: &str) -> (u16, String) {
+pub fn read(clients: &Cluster, log: &str) -> (u16, String) {
     clients.text_at(NODE, "GET", &format!("/v1/logs/{log}/records?until_end=true"), Value::Null)
 }
 

@@ -1,5 +1,6 @@
 //! What a node shows and allows with its default settings.
 
+use super::copies::read;
 use super::{NODE, ShortRequests, assert_contains, shell_with_profiles};
 use pyralog_simulated::*;
 use pyralog_tests::http;
@@ -52,6 +53,23 @@ fn a_node_on_loopback_never_has_a_rule_that_stops_nobody() {
             let refusal = cluster.request_at(node, "GET", "/v1/status", json!(null));
             assert_eq!(refusal.error_code(), Some("unauthenticated"), "{node}");
         }
+    });
+}
+
+#[test]
+fn a_queue_of_a_client_without_a_login_writes_its_letters_on_a_secure_node() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        let admin = cluster.as_admin();
+        cluster.log("mail").create(&[]);
+        cluster.shell("group create g --share --dead-letters failed");
+        cluster.produce("mail", ["refused"]);
+        cluster.stop(NODE);
+        cluster.spawn(NODE, &["--secure"]);
+        cluster.wait_ready(NODE);
+        let taken = admin.post("/v1/groups/g/take", json!({ "log": "mail", "wait_ms": 20_000 }));
+        admin.post("/v1/groups/g/reject", json!({ "receipts": [taken["records"][0]["receipt"]] }));
+        eventually("the letter", || read(&admin, "failed"), |(_, text)| text.contains("refused"));
     });
 }
 
