@@ -53,6 +53,12 @@ fn a_node_on_loopback_never_has_a_rule_that_stops_nobody() {
             let refusal = cluster.request_at(node, "GET", "/v1/status", json!(null));
             assert_eq!(refusal.error_code(), Some("unauthenticated"), "{node}");
         }
+        assert_contains(admin.refused(&[&["revoke"], &DENIAL[1..]].concat()), "this last rule");
+        admin.shell("user create eve");
+        admin.shell("grant eve --consume --log salaries");
+        admin.run(&[&["revoke"], &DENIAL[1..]].concat());
+        assert_contains(admin.refused(&["user", "delete", "eve"]), "this last rule");
+        assert_eq!(cluster.status_of("/v1/logs/salaries"), 401);
     });
 }
 
