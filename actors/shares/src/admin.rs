@@ -135,6 +135,7 @@ impl Shares {
         author: &Caller,
     ) -> Result<(), ApiError> {
         let report = self.report(group, false).await?;
+        let earlier = ShareSettings::parse(&report.stored.settings).ok().and_then(|it| it.dead_log);
         let settings = ShareSettings::parse(&changes.clone().applied_to(report.stored.settings))?;
         if let Some(target) =
             settings.dead_log.filter(|_| changes.values.iter().any(|(key, _)| key == DEAD_LOG_KEY))
@@ -143,7 +144,11 @@ impl Shares {
                 .logs
                 .iter()
                 .try_for_each(|log| author.check(Operation::Read, ResourceType::Log, log))?;
-            self.check_dead_log(author, &target)?;
+            // The readers of that log will need the right to read the logs of this group.
+            if self.check_dead_log(author, &target)?.is_some() && earlier.as_ref() != Some(&target)
+            {
+                author.check(Operation::AlterConfigs, ResourceType::Log, target.as_str())?;
+            }
         }
         Ok(())
     }

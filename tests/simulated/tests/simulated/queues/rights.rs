@@ -34,6 +34,9 @@ fn each_letter_needs_the_rights_of_its_author() {
             );
         }
         admin.grant("owner", "--produce --log=dead");
+        let refusal = owner.request("PATCH", &path, letters.clone());
+        assert_eq!(refusal.error_code(), Some("forbidden"), "a producer cannot lock out readers");
+        admin.grant("owner", "--operation=alter-configs --log=dead");
         owner.request("PATCH", &path, letters).ok();
         let sees_settings = |user: &Cluster| {
             user.get(&path)["share"]["settings"].to_string().contains("deadletterqueue")
