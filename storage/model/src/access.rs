@@ -1,5 +1,6 @@
 //! The rules that say who may do what. They follow Kafka's access control lists.
 
+use crate::log_settings::OTHER_SOURCES;
 use crate::{ApiError, ErrorCode, LogName};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -212,7 +213,8 @@ impl AccessRule {
     pub fn matches(&self, resource: ResourceType, name: &str) -> bool {
         let is_internal = || match resource {
             ResourceType::Log => {
-                name == ACTORS_DEAD_LOG || name.parse::<LogName>().is_ok_and(|it| it.is_internal())
+                [ACTORS_DEAD_LOG, OTHER_SOURCES].contains(&name)
+                    || name.parse::<LogName>().is_ok_and(|it| it.is_internal())
             }
             _ => resource == ResourceType::Lease && name == MAINTENANCE_LEASE,
         };

@@ -18,6 +18,7 @@ mod timestamps;
 
 pub use cleanup::{CleanupPolicy, CleanupSettings};
 pub use schemas::{RETIRED_SCHEMA_IDS, RegistryOwner, SCHEMAS_LOG};
+pub(crate) use sources::OTHER_SOURCES;
 pub use timestamps::TimestampLimits;
 
 use crate::Durability;
@@ -114,9 +115,6 @@ pub enum SettingError {
     /// The change was made without knowledge of a new source.
     #[error("the log has got records of another log meanwhile; repeat the change")]
     SourceAddedMeanwhile,
-    /// The names of the sources exceed their limit.
-    #[error("the log has records of too many other logs; use a further log")]
-    TooManySources,
     /// The durability of a log cannot be changed.
     #[error(
         "'pyralog.durability' is '{from}' and cannot be changed to '{to}': \

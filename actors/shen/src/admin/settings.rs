@@ -70,7 +70,7 @@ impl Administration {
     /// there. It does nothing while a node of an earlier release is in the cluster.
     ///
     /// # Errors
-    /// `setting-invalid` if the log has too many sources; the Obelisks cannot be reached.
+    /// The Obelisks cannot be reached.
     pub fn add_source<'a>(
         &'a self,
         name: &'a str,

@@ -60,6 +60,7 @@ fn a_denial_wins_and_the_default_is_a_denial() {
         ("User:b", Read, "private.1", false),
         ("User:b", Read, "__actors", false),
         ("User:b", Read, "__audit", false),
+        ("User:b", Read, "__other_sources", false),
         ("User:b", Read, "actors.dead", false),
         ("User:b", Read, "_schemas", false),
         ("User:b", Write, "_schemas", false),

@@ -6,8 +6,10 @@ use std::collections::BTreeSet;
 
 /// The names, separated by commas. Users cannot set it.
 pub(super) const SOURCES: &str = "pyralog.sources";
-/// Every node stores the value. It has room for 64 of the longest names.
+/// Every node stores the value. It has room for 63 of the longest names.
 pub(super) const SOURCES_BYTES_MAX: usize = 16_000;
+/// Stands for the sources that have no room. As for an internal log, only a rule with this name allows it.
+pub(crate) const OTHER_SOURCES: &str = "__other_sources";
 
 /// `None` for another key.
 pub(super) fn validate(key: &str, value: &str) -> Option<Result<(), &'static str>> {
@@ -29,19 +31,24 @@ impl LogSettings {
     /// Adds sources. None is ever removed.
     ///
     /// # Errors
-    /// `TooManySources`.
+    /// A name is invalid.
     pub fn add_sources<'a>(
         &mut self,
         names: impl IntoIterator<Item = &'a str>,
     ) -> Result<(), SettingError> {
         let mut all: BTreeSet<&str> = self.sources().collect();
+        let named = all.iter().filter(|name| **name != OTHER_SOURCES);
+        let mut bytes = OTHER_SOURCES.len() + named.map(|name| name.len() + 1).sum::<usize>();
         for name in names {
-            all.insert(name);
+            if name == OTHER_SOURCES
+                || bytes + name.len() >= SOURCES_BYTES_MAX && !all.contains(name)
+            {
+                all.insert(OTHER_SOURCES);
+            } else if all.insert(name) {
+                bytes += name.len() + 1;
+            }
         }
         let value = Vec::from_iter(all).join(",");
-        if value.len() > SOURCES_BYTES_MAX {
-            return Err(SettingError::TooManySources);
-        }
         if !value.is_empty() {
             self.set_field(SOURCES, &value)?;
             self.given.insert(SOURCES.to_owned(), value);
@@ -69,7 +76,14 @@ mod tests {
     fn the_list_of_sources_is_bounded() {
         let names = Vec::from_iter((0..65).map(|number| format!("{number:0249}")));
         let mut copy = LogSettings::default();
-        copy.add_sources(names[..64].iter().map(String::as_str)).unwrap();
-        assert_eq!(copy.add_sources([names[64].as_str()]), Err(SettingError::TooManySources));
+        let names = || names.iter().map(String::as_str);
+        copy.add_sources(names().take(63)).unwrap();
+        copy.add_sources(names().take(63)).unwrap();
+        assert!(copy.sources().eq(names().take(63)));
+        copy.add_sources(names()).unwrap();
+        assert!(copy.sources().eq(names().take(63).chain([OTHER_SOURCES])));
+        let mut again = LogSettings::default();
+        again.add_sources(copy.sources()).unwrap();
+        assert_eq!(again, copy);
     }
 }
