@@ -25,8 +25,8 @@ enum Cleanup {
 }
 
 impl ShardState {
-    /// Deletes the queues whose partitions have been deleted for this long. While the memory is full, it evicts those whose
-    /// delayed records exceed their fair share.
+    /// Deletes the queues whose partitions have been deleted for this long. While the memory is full, it also evicts each
+    /// such queue whose delayed records exceed its fair share.
     pub(crate) fn forget_deleted(
         &mut self,
         now: QueueTime,
