@@ -57,6 +57,8 @@ impl TestCluster {
         let errors = std::fs::File::create(self.path("errors")).unwrap();
         let mut child = command.stdout(Stdio::null()).stderr(errors).spawn().unwrap();
         let reason = poll("the status to contain the reason", || {
+            let log = || std::fs::read_to_string(self.path("errors")).unwrap();
+            assert_eq!(child.try_wait().unwrap(), None, "the node has ended: {}", log());
             let output = run(&["status", "-o", "json", "--server", &http]);
             let status: Value = serde_json::from_slice(&output.stdout).ok()?;
             says(&status).map(str::to_owned)
@@ -67,8 +69,9 @@ impl TestCluster {
     }
 }
 
+/// Other listeners ask for any port of 127.0.0.1, so none of them can take this address.
 fn free_address() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+    TcpListener::bind("127.0.0.2:0").unwrap().local_addr().unwrap().to_string()
 }
 
 #[test]
