@@ -1,5 +1,5 @@
 # Three Obelisks and three Pyramids. docs/kubernetes.md says how to use this file.
-# Build the image from the Dockerfile, and replace `pyralog:0.4.0` by its name in your registry.
+# Build the image from the Dockerfile, and replace `pyralog:0.5.0` by its name in your registry.
 # Clients need TLS and a login. If your cluster runs with --insecure, follow the steps of that page
 # before you apply this file, or the nodes will refuse your clients.
 apiVersion: v1
@@ -58,7 +58,7 @@ spec:
       initContainers:
         # Only its owner may read the cookie. The machine id must be the same at each start of a pod.
         - name: identity
-          image: pyralog:0.4.0
+          image: pyralog:0.5.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -74,7 +74,7 @@ spec:
             - { name: identity, mountPath: /run/pyralog }
       containers:
         - name: obelisk
-          image: pyralog:0.4.0
+          image: pyralog:0.5.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -192,7 +192,7 @@ spec:
       initContainers:
         # Only its owner may read the cookie. The machine id must be the same at each start of a pod.
         - name: identity
-          image: pyralog:0.4.0
+          image: pyralog:0.5.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -208,7 +208,7 @@ spec:
             - { name: identity, mountPath: /run/pyralog }
       containers:
         - name: pyramid
-          image: pyralog:0.4.0
+          image: pyralog:0.5.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

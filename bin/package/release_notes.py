@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks that the repository is ready for a tag, and prints the notes of that release.
 
-    bin/package/release_notes.py v0.4.0 https://github.com/OWNER/pyralog
+    bin/package/release_notes.py v0.5.0 https://github.com/OWNER/pyralog
 
 The notes are the section of the version in CHANGELOG.md, with links to the files of the tag.
 """
