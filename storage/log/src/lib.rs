@@ -98,7 +98,7 @@ pub use mutation::LogMutation;
 pub use options::LogOptions;
 pub use partition_log::{
     ActiveProducer, LogReadResult, PartitionLog, PartitionPin, PartitionSizes, ReplicaMarks,
-    ReplicaRead, StoredBatch,
+    ReplicaRead, StoredBatch, UnstableRecords,
 };
 pub use recovery::{RecoveredStore, RecoveryReport, recover};
 pub use replica_batch::ReplicaBatch;

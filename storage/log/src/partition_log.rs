@@ -28,7 +28,7 @@ pub(crate) use cleanup::SegmentFacts;
 pub use marks::ReplicaMarks;
 pub use pins::PartitionPin;
 pub use replication::ReplicaRead;
-pub use transactions::ActiveProducer;
+pub use transactions::{ActiveProducer, UnstableRecords};
 
 use crate::LogOptions;
 use crate::epoch_floors::range_of;

@@ -106,7 +106,7 @@ class KnownLog(Log):
 
     def check_keys(self) -> None:
         for key in {one.key for one in self.records}:
-            versions = [one for one in reversed(self.stable()) if one.key == key]
+            versions = [one for one in reversed(self.committed()) if one.key == key]
             equal((key, self.value(key)), (key, versions[0].value if versions else None))
             path = f"{self.path}/keys/{key}?all=true&limit=10000"
             found = self.cluster.request("GET", path, accept="key-not-found")

@@ -19,9 +19,7 @@ use serde::Deserialize;
 use std::time::Duration;
 
 const JSON: &str = "application/json";
-/// The most versions of one response, unless the request has a limit.
-const VERSIONS_DEFAULT: usize = 100;
-/// The highest limit that a request can have.
+/// The most versions of one response.
 const VERSIONS_MAX: usize = 10_000;
 /// A log without a key index is scanned, which can take long.
 const FIND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -50,6 +48,13 @@ pub async fn find(
     let request = find_request(&log, &query, key)?;
     let found = context.shen.records().find_key(&log, &request).await;
     let found = found.map_err(|error| logs::or_deleted(&context, &log, error.into()))?;
+    if query.all && query.limit.is_none() && request.is_full(&found) {
+        let count = found.len();
+        return Err(HttpError::invalid(format!(
+            "only the newest {count} versions of this key fit into a response; ask for those with \
+             the limit {count}, or for all with `WHERE _key = …` in SQL"
+        )));
+    }
     let bytes = found.iter().map(|found| found.record.value.as_ref().map_or(0, Bytes::len)).sum();
     context.throttle(QuotaKind::Consume, bytes).await?;
     if query.all {
@@ -79,7 +84,7 @@ fn find_request(log: &LogMetadata, query: &FindQuery, key: Bytes) -> Result<Find
     let records_max = match (query.all, query.limit) {
         (false, None) => 1,
         (false, Some(_)) => return Err(HttpError::invalid("limit= needs all=true")),
-        (true, limit) => limit.unwrap_or(VERSIONS_DEFAULT),
+        (true, limit) => limit.unwrap_or(VERSIONS_MAX),
     };
     if !(1..=VERSIONS_MAX).contains(&records_max) {
         let message = format!("limit={records_max}: expected 1 to {VERSIONS_MAX}");

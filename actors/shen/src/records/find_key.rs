@@ -75,7 +75,11 @@ impl Records {
         let deadline = store.clock().monotonic() + find.timeout;
         loop {
             let lookups = self.lookups(log, find, partitions, deadline)?;
-            let searched: Vec<_> = lookups.iter().map(|(id, lookup)| (*id, lookup.below)).collect();
+            let stable_end = |id| store.partition(id).map_or(Offset::ZERO, |log| log.stable_end());
+            let searched: Vec<_> = lookups
+                .iter()
+                .map(|(id, lookup)| (*id, lookup.below.min(stable_end(*id))))
+                .collect();
             let found = match log.settings.is_tiered() {
                 true => self.find_tiered(&store, lookups).boxed().await?,
                 false => store.find(lookups).await?,
@@ -95,7 +99,7 @@ impl Records {
         }
     }
 
-    /// One lookup for each partition, up to its last stable offset.
+    /// One lookup for each partition, up to the end of its committed records.
     fn lookups(
         &self,
         log: &LogMetadata,
@@ -105,10 +109,10 @@ impl Records {
     ) -> Result<Vec<(PartitionId, KeyLookup)>, ApiError> {
         let lookups = partitions.iter().map(|partition| {
             let id = PartitionId::new(log.number.0, *partition);
-            let stable = self.view.served(id)?.watermarks().stable;
+            let (_, end) = self.view.served(id)?.log.bounds();
             let lookup = KeyLookup {
                 key: find.key.clone(),
-                below: find.before.map_or(stable, |before| before.min(stable)),
+                below: find.before.map_or(end, |before| before.min(end)),
                 records_max: find.records_max,
                 bytes_max: VALUES_BYTES_MAX,
                 deadline,

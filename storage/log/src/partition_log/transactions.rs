@@ -6,8 +6,9 @@
 
 use super::{LogView, PartitionLog};
 use crate::{OpenTransaction, ProducerTransactions, StoredMarker};
-use pyralog_model::{Offset, TransactionSnapshot};
+use pyralog_model::{BatchHeader, Offset, TransactionSnapshot};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// A query that is planned while more markers arrive may have to ask the coordinators again.
 const RECENT_MARKERS_MAX: usize = 1_024;
@@ -25,7 +26,36 @@ pub struct ActiveProducer {
     pub transaction_start: Option<Offset>,
 }
 
+/// The committed records from the last stable offset on, at one instant.
+#[derive(Debug)]
+pub struct UnstableRecords {
+    /// Their offsets.
+    pub offsets: Range<Offset>,
+    /// The producer id and the first offset of each transaction without a committed marker.
+    transactions: Vec<(i64, Offset)>,
+}
+
+impl UnstableRecords {
+    /// True if the transaction of this batch had not ended.
+    pub fn is_undecided(&self, batch: &BatchHeader) -> bool {
+        let base = Offset(batch.base_offset as u64);
+        batch.is_transactional()
+            && self
+                .transactions
+                .iter()
+                .any(|(id, first)| *id == batch.producer_id && *first <= base)
+    }
+}
+
 impl PartitionLog {
+    /// The records that `read` does not return yet.
+    pub fn unstable_records(&self) -> UnstableRecords {
+        self.view(|view| UnstableRecords {
+            offsets: view.stable_end()..view.committed_end(),
+            transactions: view.unstable_transactions().collect(),
+        })
+    }
+
     /// The last stable offset. Without open transactions it is the end of the committed records.
     pub fn stable_end(&self) -> Offset {
         self.view(LogView::stable_end)

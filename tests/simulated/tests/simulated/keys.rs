@@ -1,5 +1,7 @@
 //! Invariant INDEX on a replica that has returned: a lookup by key finds what a consumer reads.
 
+mod versions;
+
 use pyralog_simulated::*;
 
 /// A tiered log whose only record is committed and has left the disks. Also returns its producer.

@@ -2,7 +2,8 @@
 //!
 //! The index names candidate offsets. The record at each is read and its key compared. Ranges
 //! that are not indexed are scanned from the newest record on, in growing steps, so that a caller
-//! that wants only the newest record need not wait for the whole range.
+//! that wants only the newest record need not wait for the whole range. The index ends at the last
+//! stable offset, so the records behind an open transaction are such a range.
 
 use super::KeyIndexes;
 use super::partition_index::PartitionKeyIndex;
@@ -10,8 +11,8 @@ use super::stored_records::record_at;
 use bytes::Bytes;
 use pyralog_env::MonotonicTime;
 use pyralog_index::{IndexError, KeyCandidate};
-use pyralog_log::LogError;
-use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId, Record, ScarabId};
+use pyralog_log::{LogError, UnstableRecords};
+use pyralog_model::{ApiError, ErrorCode, Isolation, Offset, PartitionId, Record, ScarabId};
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 use thiserror::Error;
@@ -92,6 +93,7 @@ impl From<KeyLookupError> for ApiError {
 struct LookupProgress<'a> {
     lookup: &'a KeyLookup,
     indexes: &'a KeyIndexes,
+    unstable: UnstableRecords,
     found: Vec<FoundRecord>,
     /// Bytes of the values found.
     bytes: usize,
@@ -121,16 +123,23 @@ impl PartitionKeyIndex {
         lookup: &KeyLookup,
         indexes: &KeyIndexes,
     ) -> Result<Vec<FoundRecord>, KeyLookupError> {
-        let KeyLookup { key, below, .. } = lookup;
-        let mut progress = LookupProgress { lookup, indexes, found: Vec::new(), bytes: 0 };
-        let fed_end = self.feed(*below, || !progress.is_late())?;
+        let (key, unstable) = (&lookup.key, self.log.unstable_records());
+        // Offsets that are not committed yet fail below, because they cannot be fed.
+        let indexed_end = match lookup.below <= unstable.offsets.end {
+            true => lookup.below.min(unstable.offsets.start),
+            false => lookup.below,
+        };
+        let mut progress =
+            LookupProgress { lookup, indexes, unstable, found: Vec::new(), bytes: 0 };
+        let fed_end = self.feed(indexed_end, || !progress.is_late())?;
         // The index may still name records before the log start.
         let (start, committed) = self.log.bounds();
         let readable_end = fed_end.min(committed);
-        if readable_end < *below {
-            return Err(self.not_indexed(readable_end..*below));
+        if readable_end < indexed_end {
+            return Err(self.not_indexed(readable_end..indexed_end));
         }
-        for candidate in self.index.candidates(key, *below) {
+        self.scan(indexed_end.max(start)..lookup.below, &mut progress)?;
+        for candidate in self.index.candidates(key, indexed_end) {
             if progress.is_complete() {
                 break;
             }
@@ -187,14 +196,16 @@ impl PartitionKeyIndex {
             if progress.is_late() {
                 return Err(self.not_indexed(start..step.end));
             }
-            let batches = self.read(from)?;
+            let batches = self.read_isolated(from, Isolation::ReadUncommitted)?;
             let Some(last) = batches.last() else {
                 if self.is_removed_up_to(step.end) {
                     break;
                 }
                 return Err(self.not_indexed(from..step.end));
             };
-            for batch in &batches {
+            for batch in
+                batches.iter().filter(|batch| !progress.unstable.is_undecided(&batch.header))
+            {
                 let matches = |(offset, record): &(Offset, Record)| {
                     *offset >= from && *offset < step.end && has_key(record, &progress.lookup.key)
                 };

@@ -7,7 +7,7 @@ use pyralog_bugs::ClusterBug;
 use pyralog_env::Disk;
 use pyralog_index::{IndexError, IndexedPartition, KeyIndex, KeyIndexOptions};
 use pyralog_log::{LogError, PartitionLog};
-use pyralog_model::Offset;
+use pyralog_model::{Isolation, Offset};
 use std::io::ErrorKind;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -95,7 +95,15 @@ impl PartitionKeyIndex {
 
     /// Some committed batches from `from` on. Damage that the read meets becomes a finding.
     pub(super) fn read(&self, from: Offset) -> Result<Vec<StoredRecords>, LogError> {
-        self.findings.check_read(&self.log, || StoredRecords::read(&self.log, from))
+        self.read_isolated(from, Isolation::ReadCommitted)
+    }
+
+    pub(super) fn read_isolated(
+        &self,
+        from: Offset,
+        isolation: Isolation,
+    ) -> Result<Vec<StoredRecords>, LogError> {
+        self.findings.check_read(&self.log, || StoredRecords::read(&self.log, from, isolation))
     }
 
     /// True if the bucket may have records that a read from this offset has not returned. Call it after

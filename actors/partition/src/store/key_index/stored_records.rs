@@ -6,8 +6,8 @@ use pyralog_bugs::ClusterBug;
 use pyralog_index::KeyIndex;
 use pyralog_log::{LogError, LogReadResult, PartitionLog, StoredBatch};
 use pyralog_model::{
-    BatchHeader, COMPACTED_BATCH_BYTES_MAX, Offset, Record, ScarabId, decode_raw_records,
-    decode_records, find_record,
+    BatchHeader, COMPACTED_BATCH_BYTES_MAX, Isolation, Offset, Record, ScarabId,
+    decode_raw_records, decode_records, find_record,
 };
 
 /// Bytes of one read.
@@ -15,7 +15,7 @@ const READ_BYTES: usize = 1 << 20;
 
 /// The records of one stored batch.
 pub(super) struct StoredRecords {
-    header: BatchHeader,
+    pub(super) header: BatchHeader,
     batch: Bytes,
     /// The Scarab id of the first record; 0 if the batch has no ids.
     scarab_base: u64,
@@ -26,10 +26,14 @@ pub(super) struct StoredRecords {
 impl StoredRecords {
     /// Some batches, beginning with the one that holds `from` or the next one that exists. Empty
     /// if no such batch is committed.
-    pub(super) fn read(log: &PartitionLog, from: Offset) -> Result<Vec<StoredRecords>, LogError> {
+    pub(super) fn read(
+        log: &PartitionLog,
+        from: Offset,
+        isolation: Isolation,
+    ) -> Result<Vec<StoredRecords>, LogError> {
         let mut from = from;
         loop {
-            match log.read(from, READ_BYTES) {
+            match log.read_isolated(from, READ_BYTES, isolation) {
                 // The log start has moved.
                 Err(LogError::OutOfRange { start, .. }) if from < start => from = start,
                 read => return Ok(StoredRecords::parse(read?)),

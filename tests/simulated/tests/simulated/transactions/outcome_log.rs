@@ -223,7 +223,7 @@ impl OutcomeLog {
     #[track_caller]
     fn check_keys(&self) {
         for key in self.keys() {
-            let versions = self.stable().into_iter().rev().filter(|record| record.key == key);
+            let versions = self.committed().into_iter().rev().filter(|record| record.key == key);
             let versions = Vec::from_iter(versions);
             assert_eq!(
                 self.value(key),
