@@ -5,7 +5,7 @@ use crate::reply_cache::{CacheLookup, CachedReply, CommandId};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// Beyond this size, the replies of the trigger partition that has called least recently are dropped.
+/// Beyond this size, the oldest replies are evicted, and `stored_replies` keeps them.
 const BYTES_MAX: usize = 256 << 10;
 
 /// Identifies a call of a trigger among its repeats.
@@ -56,17 +56,20 @@ impl RecordReplies {
         }
     }
 
-    pub(crate) fn insert(&mut self, call: &RecordCall, reply: CachedReply) {
+    /// Adds a reply. Returns the oldest ones, which it has evicted.
+    pub(crate) fn insert(&mut self, call: &RecordCall, reply: CachedReply) -> Vec<CachedReply> {
         let is_committed =
             |other: &RecordCall| other.source == call.source && other.position < call.committed;
         self.0.retain(|reply| !call_of(reply).is_some_and(is_committed));
-        let mut bytes = self.bytes() + reply.bytes();
+        let (mut bytes, mut evicted) = (self.bytes() + reply.bytes(), Vec::new());
         while bytes > BYTES_MAX
             && let Some(oldest) = self.0.pop_front()
         {
             bytes -= oldest.bytes();
+            evicted.push(oldest);
         }
         self.0.push_back(reply);
+        evicted
     }
 
     pub(crate) fn bytes(&self) -> usize {

@@ -101,14 +101,16 @@ impl<'a> PendingCommit<'a> {
         let bytes = messages.iter().map(|(_, message)| message.bytes()).sum();
         check_size("the messages, timers and requests of the command", bytes, MESSAGES_BYTES_MAX)?;
         outputs.extend(messages);
-        if let Some(CommandId::Record(call)) = reply.as_ref().map(|reply| reply.id().clone()) {
-            reply
-                .take()
-                .into_iter()
-                .for_each(|reply| history.extras_mut().record_replies.insert(&call, reply));
+        let mut evicted = Vec::new();
+        if let Some(CommandId::Record(call)) = reply.as_ref().map(|reply| reply.id().clone())
+            && let Some(reply) = reply.take()
+        {
+            evicted = history.extras_mut().record_replies.insert(&call, reply);
+            evicted.iter().for_each(|reply| history.replies.note_evicted(reply));
         }
-        let (record, history) =
+        let (mut record, history) =
             guarded(self.actor, || history.next(change, reply, kind, node.mutation))?;
+        record.evicted.extend(evicted);
         self.push(record, history);
         self.add_outputs(outputs);
         if is_deleted && self.shard.actors().has_messages() {

@@ -1,4 +1,4 @@
-//! Keeps the reply for an idempotency key after the cache of its actor has evicted it.
+//! Keeps the reply for an idempotency key, or for the call of a trigger, after the cache of its actor has evicted it.
 //!
 //! The commit that evicts a reply stores it under a record key of its own. The *sweep* reads the log one
 //! retention time behind its end, and writes tombstones for these records.
@@ -29,15 +29,26 @@ const SWEEPS_PER_RETENTION: u32 = 288;
 /// The pause between the steps of a sweep that is behind.
 const STEP_PAUSE: Duration = Duration::from_millis(50);
 
-/// The record for an evicted reply, if that belongs to an idempotency key.
+/// The idempotency key of a command. All attempts of a trigger's call have the same one.
+fn idempotency_key(id: &CommandId) -> Option<String> {
+    match id {
+        CommandId::Lane { .. } => None,
+        CommandId::Key { key, .. } => Some(key.clone()),
+        CommandId::Record(call) => {
+            Some(format!("\0{}/{}/{}", call.source, call.position, call.number))
+        }
+    }
+}
+
+/// The record for an evicted reply, if its command has an idempotency key.
 pub(super) fn record_of(
     shard: &Shard,
     actor: &ActorIdentity,
     cache: &ReplyCache,
     reply: CachedReply,
 ) -> Option<OwnRecord> {
-    let CommandId::Key { key, .. } = reply.id() else { return None };
-    let key = record_key(cache.forgotten_until()? / retention_ms(shard), actor, key);
+    let key = idempotency_key(reply.id())?;
+    let key = record_key(cache.forgotten_until()? / retention_ms(shard), actor, &key);
     Some(OwnRecord { key, value: Some(ShardRecord::Reply(reply).encode()) })
 }
 
@@ -50,16 +61,17 @@ pub(super) async fn lookup(
 ) -> Result<Option<CacheLookup>, ApiError> {
     let (shard, retention_ms) = (&context.shard, retention_ms(&context.shard));
     let evicted_ms = cache.forgotten_until().filter(|it| *it >= expired_before(shard));
-    let (CommandId::Key { key, .. }, Some(evicted_ms)) = (id, evicted_ms) else { return Ok(None) };
+    let (Some(key), Some(evicted_ms)) = (idempotency_key(id), evicted_ms) else { return Ok(None) };
     // A clock that was ahead may have moved the actor's day past the keys that were stored before.
     let days =
         [evicted_ms, evicted_ms.min(shard.node.cluster_time_ms())].map(|it| it / retention_ms);
     let days: BTreeSet<i64> = days.into_iter().flat_map(|day| [day - 1, day]).collect();
-    let keys: Vec<String> = days.into_iter().rev().map(|day| record_key(day, actor, key)).collect();
+    let keys: Vec<String> =
+        days.into_iter().rev().map(|day| record_key(day, actor, &key)).collect();
     for found in try_join_all(keys.iter().map(|key| context.log.find(key, 1))).await? {
         let Some(value) = found.first().filter(|value| !value.is_empty()) else { continue };
         return match ShardRecord::decode(value)? {
-            ShardRecord::Reply(reply) if reply.id() == id => {
+            ShardRecord::Reply(reply) if reply.id() == id || matches!(id, CommandId::Record(_)) => {
                 Ok(Some(CacheLookup::Replied(reply.envelope())))
             }
             ShardRecord::Reply(_) => Ok(Some(CacheLookup::KeyReused)),

@@ -133,8 +133,7 @@ impl EffectHost {
         }))
     }
 
-    /// Returns fewer records than `limit` at the end of the partition, and when they reach the limit
-    /// of bytes.
+    /// Returns fewer records than `limit` only at the end of the partition.
     pub(super) async fn read(
         &mut self,
         log: String,
@@ -154,15 +153,22 @@ impl EffectHost {
                 services.shen.records().reader_of_remaining(id, Offset(offset), READ_BYTES).await
             };
             let mut reader = self.operation("read", open).await?;
-            while records.len() < limit && bytes < RESULT_BYTES_MAX {
+            while records.len() < limit {
                 let Some(next) = reader.next_record()? else { break };
+                if bytes >= RESULT_BYTES_MAX {
+                    let (size, count) = (RESULT_BYTES_MAX >> 20, records.len());
+                    let message = format!(
+                        "`read` returns about {size} MiB at a time; lower :limit to {count}"
+                    );
+                    return Err(message.into());
+                }
                 let map = record_map(partition, next.offset.0, &next.record);
                 bytes += map.size_bytes();
                 records.push(map);
             }
             offset = reader.position().0;
             let is_at_end = offset >= reader.watermarks().stable.0;
-            if records.len() >= limit || bytes >= RESULT_BYTES_MAX || is_at_end {
+            if records.len() >= limit || is_at_end {
                 return Ok(Value::vector(records));
             }
         }

@@ -5,6 +5,7 @@ mod cluster;
 mod deployment;
 mod durable;
 mod kills;
+mod large_results;
 mod messages;
 mod payments;
 mod requests;
