@@ -46,7 +46,7 @@ pub struct PointPartition {
 /// The state that an operator wants to restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RestoreTarget {
-    /// The last point. A backup without points gives all uploaded records.
+    /// The last point. A stored choice without a point gives all uploaded records.
     LastPoint,
     /// The last point up to this time, in milliseconds since 1970.
     Until(i64),

@@ -79,7 +79,14 @@ impl Backups {
                 let remedy =
                     "take an earlier point with --until and a time from `pyralog backup list`";
                 let newest = self.tier.bucket.cluster(source).points().newest().await;
-                newest.map_err(|error| with_remedy(error, remedy))?
+                let newest = newest.map_err(|error| with_remedy(error, remedy))?;
+                if newest.is_none() && !self.catalog_of(source).await?.logs.is_empty() {
+                    return Err(invalid(
+                        "the backup has no restore point; --newest takes all uploaded records, although \
+                         transactions can then be incomplete",
+                    ));
+                }
+                newest
             }
             RestoreTarget::Until(time_ms) => Some(self.point_until(source, time_ms).await?),
             RestoreTarget::Newest => None,

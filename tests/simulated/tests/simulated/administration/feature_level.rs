@@ -321,7 +321,9 @@ fn the_bucket_of_the_first_format_is_restored() {
         let folder = tempfile::tempdir().unwrap();
         let (node, old) = start_with_bucket("bucket-1", folder.path());
         let http = node.plan.http();
-        run(http, &["restore", "--from", &old]);
+        let refused = http::post(http, "/v1/backup/restore", &json!({"from": old})).unwrap();
+        assert!(refused.body.contains("has no restore point"), "{}", refused.body);
+        run(http, &["restore", "--from", &old, "--newest"]);
         let mut client = KafkaClient::connect(node.plan.kafka()).unwrap();
         let lines = read_values(&mut client, "rides", 0).unwrap().into_iter().map(|(_, line)| line);
         assert!(lines.eq((1..=300).map(|number| format!("old-{number}"))));
