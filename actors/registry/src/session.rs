@@ -5,7 +5,7 @@
 use crate::orders::WriterOrder;
 use crate::registry::Registry;
 use pyralog_access::Caller;
-use pyralog_model::{Operation, RegistryOwner, ResourceType};
+use pyralog_model::{Operation, PartitionId, RegistryOwner, ResourceType};
 use pyralog_schemas::{
     ChangeOutcome, ChosenVersion, CompatibilityLevel, Registration, RegistryChange, RegistryCode,
     RegistryError, RegistryMode, RegistryState, SchemaFormat, SchemaPointer, SchemaText,
@@ -201,7 +201,49 @@ impl RegistrySession {
         self.check(Operation::Read, &subject)?;
         let state = self.registry.current().await?;
         self.check_references(&state, &schema)?;
-        self.registry.parse(move || state.incompatibilities(&subject, &schema, only)).await
+        let new_keys = match only {
+            None => self.obstacle_to_key_schema(&subject, &schema).await?,
+            Some(_) => None,
+        };
+        let reasons = self.registry.parse(move || state.incompatibilities(&subject, &schema, only));
+        Ok(reasons.await?.into_iter().chain(new_keys).collect())
+    }
+
+    /// A serialized key has the id of its schema. So after a new version, no record of a compacted log would
+    /// replace or delete an earlier one.
+    async fn obstacle_to_key_schema(
+        &self,
+        subject: &str,
+        schema: &SchemaText,
+    ) -> RegistryResult<Option<String>> {
+        let shen = &self.registry.shen;
+        let log = subject.strip_suffix("-key").and_then(|name| shen.view().log(name));
+        let Some(log) = log.filter(|log| log.settings.cleanup.policy.compacts()) else {
+            return Ok(None);
+        };
+        let state = self.registry.current().await?;
+        if state.level(Some(subject)) == CompatibilityLevel::None
+            || state.versions(subject, true).is_err()
+        {
+            return Ok(None);
+        }
+        let (name, wanted) = (subject.to_owned(), schema.clone());
+        let known = self.registry.parse(move || state.look_up(&name, &wanted, true)).await;
+        if !known.is_err_and(|error| error.code == RegistryCode::SchemaNotFound) {
+            return Ok(None);
+        }
+        let ids = Vec::from_iter((0..log.partitions).map(|it| PartitionId::new(log.number.0, it)));
+        for watermarks in shen.records().offsets(&ids).await {
+            let watermarks = watermarks?;
+            if watermarks.log_start < watermarks.high {
+                return Ok(Some(format!(
+                    "log '{}' is compacted, and a key with a new schema would neither replace nor delete \
+                     its earlier records; use a new log, or set the level of the subject to NONE",
+                    log.name
+                )));
+            }
+        }
+        Ok(None)
     }
 
     /// Adds a version. If the subject has the schema, that needs only the right to read it, and works in a read-only registry.
@@ -218,6 +260,11 @@ impl RegistrySession {
         self.check(Operation::Write, subject)?;
         if !schema.references.is_empty() {
             self.check_references(&*self.registry.current().await?, schema)?;
+        }
+        if id.is_none()
+            && let Some(obstacle) = self.obstacle_to_key_schema(subject, schema).await?
+        {
+            return Err(RegistryCode::Incompatible.error(obstacle));
         }
         let subject = subject.clone();
         let ChangeOutcome { id, versions } = self

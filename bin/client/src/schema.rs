@@ -2,14 +2,14 @@
 
 mod files;
 
-use crate::client::{ApiClient, Resource, block_on, encode_path_segment};
+use crate::client::{ApiClient, block_on, encode_path_segment};
 use crate::flags::ApiFlags;
 use clap::Subcommand;
 use files::{SchemaFile, SchemaFileArguments};
 use hyper::StatusCode;
-use pyralog_api::{CompatibilityDocument, LogDescription, RegistryErrorDocument, SchemaDocument};
+use pyralog_api::{CompatibilityDocument, RegistryErrorDocument, SchemaDocument};
 use pyralog_text::failure::{Failure, FailureStatus};
-use pyralog_text::output::{self, format_count, print_note};
+use pyralog_text::output::{self, format_count};
 use serde_json::{Value, json};
 
 #[derive(Debug, Subcommand)]
@@ -130,7 +130,6 @@ pub fn run(command: SchemaCommand) -> Result<(), Failure> {
 
 fn add(arguments: &SchemaFileArguments) -> Result<(), Failure> {
     let (client, files) = (arguments.api.client()?, arguments.read()?);
-    let is_first = block_on(client.get::<Vec<i32>>(&versions_path(&arguments.subject))).is_err();
     let mut added: Vec<SchemaDocument> = Vec::new();
     for file in &files {
         let request = file.request(&added);
@@ -138,9 +137,6 @@ fn add(arguments: &SchemaFileArguments) -> Result<(), Failure> {
             block_on(client.post(&versions_path(&file.subject), &request))
                 .map_err(|it| file.explain(it))?,
         );
-    }
-    if !is_first {
-        warn_of_new_keys(&client, &arguments.subject);
     }
     let line = |it: &SchemaDocument| {
         let (subject, version, id) = (
@@ -151,19 +147,6 @@ fn add(arguments: &SchemaFileArguments) -> Result<(), Failure> {
         format!("{subject}: version {version}, id {id}")
     };
     arguments.api.print(&added.last(), || added.iter().map(line).collect::<Vec<_>>().join("\n"))
-}
-
-/// A serialized key has the id of its schema.
-fn warn_of_new_keys(client: &ApiClient, subject: &str) {
-    let Some(log) = subject.strip_suffix("-key") else { return };
-    let is_compacted = |it: LogDescription| {
-        it.settings.iter().any(|row| row.key == "cleanup.policy" && row.value.contains("compact"))
-    };
-    if block_on(client.get(&Resource::Log.path(log))).is_ok_and(is_compacted) {
-        print_note(&format!(
-            "warning: log {log} is compacted, and keys with a new id are new keys; they replace no older record"
-        ));
-    }
 }
 
 fn check(arguments: &SchemaFileArguments) -> Result<(), Failure> {

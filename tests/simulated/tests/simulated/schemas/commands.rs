@@ -1,6 +1,6 @@
 //! `pyralog schema`, as the manual has it.
 
-use super::registry::schema;
+use super::registry::{Registry, schema};
 use pyralog_simulated::*;
 use serde_json::Value;
 use std::fs;
@@ -69,11 +69,33 @@ fn files_are_read_as_people_save_them() {
         let listed: Value = serde_json::from_str(&run(&["list", "-ojson"])).unwrap();
         let subjects = Vec::from_iter(listed.items().iter().map(|version| &version["subject"]));
         assert_eq!(subjects, ["common/place.proto", "orders-value", "part"]);
+    });
+}
 
-        cluster.log("states").create(&[("cleanup.policy", "compact")]);
-        run(&["add", "states-key", &part]);
-        let second =
-            cluster.try_run(&["schema", "add", "states-key", &save("key.avsc", &schema("b"))]);
-        assert!(second.stderr.contains("is compacted"), "{second:?}");
+/// A tombstone with the new id would not delete the record with the old one.
+#[test]
+fn the_keys_of_a_compacted_log_keep_their_schema() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        for (log, policy) in [("states", "compact"), ("events", "delete")] {
+            cluster.log(log).create(&[("cleanup.policy", policy)]);
+            // An empty log has no keys yet.
+            for field in ["a", "b"] {
+                cluster.register(&format!("{log}-key"), field);
+            }
+            cluster.producer().send(log, 0, &[record("key", "value")]).unwrap();
+        }
+        let refusal = cluster.try_register("states-key", &schema("c"));
+        assert_eq!(refusal.status, 409, "{refusal:?}");
+        let file = new_folder("files").join("key.avsc");
+        fs::write(&file, schema("c")).unwrap();
+        let check = cluster.try_run(&["schema", "check", "states-key", file.to_str().unwrap()]);
+        assert!(check.code == 1 && check.stdout.contains("is compacted"), "{check:?}");
+
+        for (subject, field) in [("states-key", "b"), ("states-value", "c"), ("events-key", "c")] {
+            cluster.register(subject, field);
+        }
+        cluster.run(&["schema", "compatibility", "states-key", "--set=none"]);
+        cluster.register("states-key", "c");
     });
 }
