@@ -55,7 +55,7 @@ impl MergedConfig {
 
 fn ignored_reason(key: &ConfigKey, roles: Roles) -> Option<String> {
     let own = ConfigSection::of(roles);
-    if key.section != own {
+    if key.section != own && key.name != "secure" {
         let name = if key.name == key.section.link_key() { own.link_key() } else { key.name };
         // Both sections have this key, but a process has only one value.
         if let Some(acting) = ConfigKey::find(own, name).filter(|_| !key.name.starts_with("raft_"))

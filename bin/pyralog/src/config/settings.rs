@@ -158,7 +158,7 @@ impl NodeSettings {
             http_hosts: own.list("http_hosts"),
             pharaoh_endpoints: own.list("pharaoh_endpoints"),
             cookie_file: own.path("cookie_file"),
-            security: SecuritySettings::of(&own),
+            security: SecuritySettings::of(&own, roles),
             feature_level: own
                 .configured_number("feature_level_max")
                 .and_then(|level| u16::try_from(level).ok())

@@ -75,7 +75,7 @@ fn every_key_is_documented() {
          The defaults of memory are for a small machine. They [grow](sizing.md#large-machines) with `cores` and `memory`.\n\n\
          A node with `--role obelisk` reads `[obelisk]`, and its flags set keys of that section. All other nodes\n\
          take name, data directory and addresses from `[pyramid]`. A node with both roles reads from `[obelisk]`\n\
-         only the keys that `[pyramid]` does not have, and its Obelisk listens on `link_addr`.\n\n\
+         only `secure` and the keys that `[pyramid]` lacks, and its Obelisk listens on `link_addr`.\n\n\
          Sizes: `1GB` is 10⁹ bytes, `1GiB` is 2³⁰, a number without a unit is bytes. Outside of a file, lists are\n\
          comma-separated. A node that other machines can reach demands TLS and logins\n\
          ([security.md](security.md)). Links to other machines also require a `cookie_file`.\n",

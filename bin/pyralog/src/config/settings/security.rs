@@ -1,7 +1,7 @@
 //! The settings of TLS and logins.
 
-use super::SectionValues;
 use super::check::require;
+use super::{ConfigSection, Roles, SectionValues};
 use crate::config::ConfigError;
 use pyralog_access::{OidcKeySource, OidcSettings};
 use std::path::PathBuf;
@@ -27,10 +27,11 @@ pub struct SecuritySettings {
 }
 
 impl SecuritySettings {
-    pub(super) fn of(keys: &SectionValues<'_>) -> SecuritySettings {
+    pub(super) fn of(keys: &SectionValues<'_>, roles: Roles) -> SecuritySettings {
         SecuritySettings {
             insecure: keys.switch("insecure"),
-            secure: keys.switch("secure"),
+            secure: keys.switch("secure")
+                || roles.obelisk && keys.of(ConfigSection::Obelisk).switch("secure"),
             is_dev: false,
             tls_names: keys.list("tls_names"),
             tls_cert_file: keys.path("tls_cert_file"),

@@ -20,6 +20,17 @@ fn a_token_ends_with_the_third_step_of_a_rotation() {
 }
 
 #[test]
+fn a_node_with_both_roles_is_secure_if_its_obelisk_is() {
+    simulate(|| {
+        let cluster = Cluster::plan().prepare();
+        cluster.change_node(NODE, |plan| plan.variable("PYRALOG_OBELISK_SECURE", "true"));
+        cluster.spawn(NODE, &[]);
+        cluster.wait_ready(NODE);
+        assert_eq!(cluster.status_of("/v1/logs"), 401);
+    });
+}
+
+#[test]
 fn an_insecure_node_shows_who_has_no_login() {
     simulate(|| {
         let cluster = Cluster::plan().argument("--insecure").start();
