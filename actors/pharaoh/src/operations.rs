@@ -246,6 +246,18 @@ impl Pharaoh {
         }
     }
 
+    /// The state of the Obelisk that leads.
+    ///
+    /// # Errors
+    /// `obelisk-away`.
+    pub async fn leader_status(&self) -> Result<ObeliskStatus, ApiError> {
+        let endpoints = &self.shared().endpoints;
+        match endpoints.call(ObeliskRequest::Status, RetryPolicy::Leader, CALL_TIMEOUT).await? {
+            ObeliskResponse::Status(status) => Ok(status),
+            _ => Err(ApiError::unavailable("the Obelisk")),
+        }
+    }
+
     /// Claims values from the Obelisks.
     pub(crate) async fn claim_values(
         &self,
@@ -273,12 +285,7 @@ impl Pharaoh {
         if let Some(found) = hub.directory().counter(name) {
             return Ok((found.number, found.mode));
         }
-        let endpoints = &self.shared().endpoints;
-        let status =
-            endpoints.call(ObeliskRequest::Status, RetryPolicy::Leader, CALL_TIMEOUT).await?;
-        let ObeliskResponse::Status(status) = status else {
-            return Err(ApiError::unavailable("the Obelisk"));
-        };
+        let status = self.leader_status().await?;
         let directory = hub.wait_for_index(status.index, READ_YOUR_WRITES_TIMEOUT).await?;
         let found = directory.counter(name).map(|found| (found.number, found.mode));
         found.ok_or_else(|| {

@@ -20,6 +20,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for the decision about a start when Obelisks respond. They may have to elect a leader
 /// first.
 const DECISION_TIMEOUT: Duration = Duration::from_secs(8);
+/// The first leader of Obelisks that start together can be replaced within this time, before it has joined.
+const FIRST_ELECTIONS_TIME: Duration = Duration::from_secs(5);
 
 /// How long a node that stops waits until its actors have handled their messages.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -92,7 +94,7 @@ impl RunningNode {
         loop {
             let refused = match self.tree.pharaoh.join(start.clone()).await {
                 Ok(membership) if start.presented == self.start.presented => {
-                    self.skip_counters_if_restored().await;
+                    self.skip_counters_if_restored(membership).await;
                     return Ok(membership);
                 }
                 Ok(membership) => return Ok(membership),
@@ -114,14 +116,13 @@ impl RunningNode {
     }
 
     /// Call this if the cluster knows no later start of this node. A restored Obelisk then shows that all Obelisks
-    /// have gone back, unless it is a snapshot of one running node among several.
-    async fn skip_counters_if_restored(&self) {
+    /// have gone back, unless it is a snapshot of one running node among several. The others then keep their leader.
+    async fn skip_counters_if_restored(&self, membership: NodeMembership) {
         if !self.restored || !self.start.roles.obelisk {
             return;
         }
         let pharaoh = &self.tree.pharaoh;
-        let directory = pharaoh.hub().directory();
-        if !self.was_clean && directory.nodes().filter(|node| node.roles.obelisk).count() > 1 {
+        if !self.was_clean && !self.becomes_leader(membership).await {
             return;
         }
         loop {
@@ -137,6 +138,18 @@ impl RunningNode {
                 Err(error) => tracing::warn!(%error, "counters have not skipped values yet"),
             }
             tokio::time::sleep(ANSWER_TIMEOUT).await;
+        }
+    }
+
+    /// True if this node leads the Obelisks soon after it has joined.
+    async fn becomes_leader(&self, membership: NodeMembership) -> bool {
+        let settled_at = tokio::time::Instant::now() + FIRST_ELECTIONS_TIME;
+        loop {
+            match self.tree.pharaoh.leader_status().await {
+                Ok(leader) if leader.node == membership.node => return true,
+                Ok(_) if tokio::time::Instant::now() >= settled_at => return false,
+                _ => tokio::time::sleep(FIRST_ELECTIONS_TIME / 20).await,
+            }
         }
     }
 

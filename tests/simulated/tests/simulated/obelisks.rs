@@ -2,5 +2,6 @@
 
 mod failures;
 mod new_clusters;
+mod snapshots;
 mod wide_restores;
 mod wide_schemas;
