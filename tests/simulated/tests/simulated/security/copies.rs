@@ -128,6 +128,7 @@ fn an_upgrade_stops_no_dead_letter_and_allows_no_restore_without_the_rules() {
 
         admin.set("feature_level_max", 8);
         admin.restart();
+        wait_until("the rules of the earlier letter", || read(&intern, "failed").0 == 403);
         reject(&admin, "salaries", "later");
         eventually("the letter", || read(&admin, "failed"), |(_, text)| text.contains("later"));
         assert_hidden(&admin, &intern, "failed");

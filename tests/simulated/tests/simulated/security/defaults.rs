@@ -63,6 +63,25 @@ fn a_node_on_loopback_never_has_a_rule_that_stops_nobody() {
 }
 
 #[test]
+fn no_node_removes_the_last_rule_that_secures_another_one() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(1).start();
+        let admin = cluster.as_admin();
+        let restart = |arguments| {
+            cluster.stop(NODE);
+            cluster.spawn(NODE, arguments);
+            cluster.wait_ready(NODE);
+        };
+        restart(&["--secure"]);
+        admin.run(&DENIAL);
+        let open_nodes = admin.get("/v1/cluster")["warnings"].to_string();
+        assert!(!open_nodes.contains("without a login"), "{open_nodes}");
+        let refusal = admin.refused(&[&["revoke"], &DENIAL[1..]].concat());
+        assert_contains(refusal, &format!("without this last rule, node '{OBELISK}' would"));
+    });
+}
+
+#[test]
 fn a_queue_of_a_client_without_a_login_writes_its_letters_on_a_secure_node() {
     simulate(|| {
         let cluster = Cluster::plan().start();
