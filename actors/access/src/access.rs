@@ -88,7 +88,7 @@ impl Access {
     /// True if every client needs a login.
     pub fn is_secure(&self) -> bool {
         let AccessSettings { is_secure, is_secure_with_rules, .. } = self.0.settings;
-        is_secure || (is_secure_with_rules && self.directory().access().rules().next().is_some())
+        is_secure || (is_secure_with_rules && self.directory().access().has_rules())
     }
 
     pub(crate) fn check_accepts_anonymous(&self) -> Result<(), ApiError> {

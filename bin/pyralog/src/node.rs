@@ -339,6 +339,8 @@ fn advertised_addresses(options: &NodeStartOptions<'_>) -> BTreeMap<String, Stri
     addresses.insert(FeatureLevel::KEY.to_owned(), options.settings.feature_level.to_string());
     if options.credentials.access.is_secure {
         addresses.insert(NodeEntry::SECURE_KEY.to_owned(), "1".to_owned());
+    } else if options.credentials.access.is_secure_with_rules {
+        addresses.insert(NodeEntry::SECURE_WITH_RULES_KEY.to_owned(), "1".to_owned());
     }
     let number = options.data_directory.node().number;
     addresses.extend(number.map(|number| (NodeEntry::NUMBER_KEY.to_owned(), number.0.to_string())));

@@ -178,6 +178,11 @@ impl AccessState {
         self.rules.values().flat_map(BTreeMap::values).flatten()
     }
 
+    /// True if there is at least one rule.
+    pub fn has_rules(&self) -> bool {
+        self.rules().next().is_some()
+    }
+
     /// True if exactly this rule exists.
     pub fn has_rule(&self, rule: &AccessRule) -> bool {
         self.rules

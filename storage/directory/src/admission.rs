@@ -14,6 +14,8 @@ impl NodeEntry {
     pub const ACTORS_KEY: &str = "actors";
     /// The key by which a node advertises that it needs TLS and logins.
     pub const SECURE_KEY: &str = "secure";
+    /// The key by which a node advertises that it needs logins while the cluster has rules.
+    pub const SECURE_WITH_RULES_KEY: &str = "secure-with-rules";
     /// The key under which a node advertises the number that its data directory has stored.
     pub const NUMBER_KEY: &str = "number";
 }

@@ -56,31 +56,7 @@ impl Access {
                 other => effective.push(other.clone()),
             }
         }
-        self.check_stays_secure(&effective)?;
         Ok(effective)
-    }
-
-    /// A node that is secure because of its rules would accept everybody without them.
-    fn check_stays_secure(&self, changes: &[AccessChange]) -> Result<(), ApiError> {
-        let removes = |change: &AccessChange, rule: &AccessRule| match change {
-            AccessChange::DeleteRule(deleted) => deleted == rule,
-            AccessChange::DeleteUser(user) => {
-                rule.principal.strip_prefix("User:") == Some(user.as_str())
-            }
-            _ => false,
-        };
-        let stays = |rule: &AccessRule| !changes.iter().any(|change| removes(change, rule));
-        let added = changes.iter().filter_map(|change| match change {
-            AccessChange::AddRule(rule) => Some(rule),
-            _ => None,
-        });
-        let is_secured_by_rules = self.0.settings.is_secure_with_rules && self.is_secure();
-        if is_secured_by_rules && !self.state().rules().chain(added).any(stays) {
-            let message = "without this last rule, the node would accept clients without a login; restart the \
-                           nodes with --secure or --insecure first";
-            return Err(ApiError::new(ErrorCode::RequestInvalid, message));
-        }
-        Ok(())
     }
 
     fn check_has_effect(&self, rule: &AccessRule) -> Result<(), ApiError> {

@@ -138,7 +138,11 @@ pub fn of_certificate(node: &str, days_left: i64) -> Option<String> {
 
 /// A warning if a cluster with users or secure nodes still has nodes that need no login.
 fn insecure_nodes(directory: &Directory) -> Option<String> {
-    let is_secure = |node: &&NodeEntry| node.advertised.contains_key(NodeEntry::SECURE_KEY);
+    let is_secure = |node: &&NodeEntry| {
+        let has = |key| node.advertised.contains_key(key);
+        has(NodeEntry::SECURE_KEY)
+            || has(NodeEntry::SECURE_WITH_RULES_KEY) && directory.access().has_rules()
+    };
     let (secure, open): (Vec<_>, Vec<_>) = directory.nodes().partition(is_secure);
     let has_logins = !secure.is_empty() || directory.access().is_used();
     let names =
