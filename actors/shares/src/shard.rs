@@ -20,6 +20,7 @@ use crate::memory::MemoryShare;
 use crate::shares::Shares;
 use deleted::CheckedQueue;
 use futures::StreamExt;
+use futures::future::join;
 use futures::stream::FuturesUnordered;
 use pyralog_behaviour::Vitals;
 use pyralog_directory::Directory;
@@ -100,7 +101,7 @@ async fn serve(
         tokio::select! {
             _ = mailbox.recv_many(&mut requests, REQUESTS_PER_COMMIT) => vitals.handled(),
             () = sleep_until(tick_at) => {}
-            Some(()) = wake_ups.next() => {}
+            Some(_) = wake_ups.next() => {}
         }
         if tick_at <= Instant::now() {
             tick_at = Instant::now() + TICK;
@@ -112,7 +113,19 @@ async fn serve(
             queues_at = Instant::now() + QUEUE_CHECK_INTERVAL;
             shard.forget_deleted();
             wake_ups.clear();
-            wake_ups.push(shares.wake_queues(shard.state.queues_with_letters()));
+            let (dying, sources) =
+                (shard.state.queues_with_letters(), shard.state.sources_of_letters());
+            wake_ups.push(join(shares.wake_queues(dying), protect_letters(shares, sources)));
+        }
+    }
+}
+
+/// Earlier releases wrote letters without storing their sources. A cluster without rules keeps its feature level.
+async fn protect_letters(shares: &Shares, sources: Vec<(String, String)>) {
+    if shares.shen.view().directory().access().has_rules() {
+        for (target, source) in sources {
+            // After an error, the next check of the queues repeats it.
+            let _ = shares.shen.admin().add_source(&target, &source).await;
         }
     }
 }

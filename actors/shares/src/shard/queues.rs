@@ -135,6 +135,20 @@ impl ShardState {
         }
     }
 
+    /// Each log for dead letters, with each log whose letters its group has written.
+    pub(crate) fn sources_of_letters(&self) -> Vec<(String, String)> {
+        let mut found = Vec::new();
+        for group in self.groups.values() {
+            let Some(target) = &group.settings.dead_log else { continue };
+            for (log, queues) in &group.logs {
+                if queues.values().any(|it| it.state.counts.dead_letters > 0) {
+                    found.push((target.to_string(), log.clone()));
+                }
+            }
+        }
+        found
+    }
+
     /// The queues with dying records: group, log and partition.
     pub(crate) fn queues_with_letters(&self) -> Vec<(String, String, u32)> {
         let has_letters =

@@ -25,7 +25,7 @@ const LOGS_MAX: usize = ShareHeartbeat::LOGS_MAX;
 #[derive(Debug)]
 pub(super) struct ShareGroup {
     pub(super) stored: StoredShareGroup,
-    settings: ShareSettings,
+    pub(super) settings: ShareSettings,
     members: Members,
     /// The group had members under the previous leader.
     awaits_members: bool,
