@@ -4,7 +4,7 @@ use crate::admin::ShareStart;
 use crate::continuity::{EVICTED, may_have_gone_back};
 use crate::leaders::{LeaderReply, LeaderRequest};
 use crate::partition::{LiveQueue, QueueKey};
-use crate::settings::DEAD_LOG_KEY;
+use crate::settings::ShareSettings;
 use crate::shard::requests::{
     GroupReport, GroupRequest, QueueReport, QueueRequest, ShardReply, ShardRequest,
 };
@@ -100,8 +100,8 @@ impl Shares {
                 ));
             }
             let dead: u64 = queues.iter().map(|it| it.shown.dead).sum();
-            let dead_log = report.stored.settings.get(DEAD_LOG_KEY);
-            if dead > 0 && dead_log.is_none_or(|log| log.trim().is_empty()) {
+            let settings = ShareSettings::parse(&report.stored.settings);
+            if dead > 0 && settings.is_ok_and(|it| it.dead_log.is_none()) {
                 warnings.push(format!(
                     "share group '{name}' has dead records without dead letters: {dead}; `pyralog group retry NAME` offers them again while their logs have them"
                 ));

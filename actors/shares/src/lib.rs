@@ -25,10 +25,10 @@ mod queue;
 mod shard;
 
 mod continuity;
+mod flow_control;
 mod leaders;
 mod mailboxes;
 mod memory;
-mod pace;
 
 pub use admin::{SettingChanges, ShareStart};
 pub use memory::ResponseShare;

@@ -398,13 +398,13 @@ impl Queue {
         };
         let due = Vec::from_iter(self.dying_saved.iter().take(count_max).map(record));
         if ClusterBug::DoneBeforeDeadLetter.is_planted() {
-            due.iter().for_each(|it| self.bury(now, it.offset));
+            due.iter().for_each(|it| self.mark_dead(now, it.offset));
         }
         due
     }
 
     /// The dead letter of a record is durable.
-    pub(crate) fn bury(&mut self, now: QueueTime, offset: u64) {
+    pub(crate) fn mark_dead(&mut self, now: QueueTime, offset: u64) {
         if !self.dying_saved.remove(&offset) {
             return;
         }
@@ -427,7 +427,7 @@ impl Queue {
     }
 
     /// Ends the dying of records in a group without a log for letters, as far as there is room.
-    pub(crate) fn bury_without_letters(&mut self) {
+    pub(crate) fn mark_dead_without_letters(&mut self) {
         while self.has_room_for_dead()
             && let Some(offset) = self.dying_saved.pop_first()
         {

@@ -1,6 +1,6 @@
 //! A worker on the node that leads its partitions: it takes records, waits for them, and acknowledges them.
 
-use crate::pace::Pace;
+use crate::flow_control::FlowControl;
 use crate::partition::{LiveQueue, QueueKey, QueueMessage, Reply, TakeRequest};
 use crate::queue::{Acknowledgement, LockOutcome, LockOwner};
 use crate::shares::Shares;
@@ -50,7 +50,7 @@ pub struct TakenRecords {
     pub(crate) is_at_end: bool,
     /// Why the take has no record, although the partition may have some.
     #[serde(skip)]
-    pub(crate) hindrance: Option<ApiError>,
+    pub(crate) obstacle: Option<ApiError>,
 }
 
 /// Consecutive locked offsets.
@@ -82,7 +82,7 @@ pub struct ShareWorker {
     owner: LockOwner,
     /// The partitions in which it may have locks.
     used: std::sync::Mutex<BTreeSet<PartitionId>>,
-    pace: std::sync::Mutex<Pace>,
+    flow: std::sync::Mutex<FlowControl>,
 }
 
 impl ShareWorker {
@@ -92,7 +92,7 @@ impl ShareWorker {
             group: group.to_owned(),
             owner,
             used: Default::default(),
-            pace: Pace::new().into(),
+            flow: FlowControl::new().into(),
         }
     }
 
@@ -104,18 +104,18 @@ impl ShareWorker {
         ids: &[PartitionId],
         limits: TakeLimits,
     ) -> Vec<(PartitionId, Result<TakenRecords, ApiError>)> {
-        let records_max = limits.records_max.min(self.pace().records_max());
+        let records_max = limits.records_max.min(self.flow().records_max());
         let mut results = self.ask_queues(caller, ids, TakeLimits { records_max, ..limits }).await;
-        // Kafka has no error for a hindrance that its clients would show and survive.
+        // Kafka has no error for an obstacle that its clients would show and survive.
         results.retain(|(_, taken)| !taken.as_ref().is_ok_and(|it| it.ranges.is_empty()));
         let taken = || results.iter().filter_map(|(_, taken)| taken.as_ref().ok());
         if let Some(first) = taken().next() {
-            self.pace().took(Instant::now(), taken().map(|it| it.records).sum(), first.lock);
+            self.flow().took(Instant::now(), taken().map(|it| it.records).sum(), first.lock);
         }
         results
     }
 
-    /// Like `take`, but a hindrance is an error. So a partition without a result has no record to offer.
+    /// Like `take`, but an obstacle is an error. So a partition without a result has no record to offer.
     pub(crate) async fn take_or_fail(
         &self,
         caller: &Caller,
@@ -124,14 +124,14 @@ impl ShareWorker {
     ) -> TakeResults {
         let mut results = self.ask_queues(caller, ids, limits).await;
         for (_, result) in &mut results {
-            if let Some(hindrance) = result.as_mut().ok().and_then(|it| it.hindrance.take()) {
-                *result = Err(hindrance);
+            if let Some(obstacle) = result.as_mut().ok().and_then(|it| it.obstacle.take()) {
+                *result = Err(obstacle);
             }
         }
         results
     }
 
-    /// A result without records has a hindrance.
+    /// A result without records has an obstacle.
     async fn ask_queues(
         &self,
         caller: &Caller,
@@ -163,7 +163,7 @@ impl ShareWorker {
             match call(&mailbox, deadline, request).await.map_err(QueueCallError::into_unavailable)
             {
                 Ok(taken) if taken.ranges.is_empty() => {
-                    results.extend(taken.hindrance.is_some().then_some((id, Ok(taken))));
+                    results.extend(taken.obstacle.is_some().then_some((id, Ok(taken))));
                 }
                 Ok(taken) => {
                     (has_records, deadline) = (true, deadline.min(Instant::now() + LINGER));
@@ -234,8 +234,8 @@ impl ShareWorker {
     ) -> Result<(), ApiError> {
         self.check(caller, id)?;
         match all.iter().any(|it| it.outcome == LockOutcome::Renew) {
-            true => self.pace().renewed(),
-            false => self.pace().acknowledged(Instant::now()),
+            true => self.flow().renewed(),
+            false => self.flow().acknowledged(Instant::now()),
         }
         let all = all.into_iter().map(|it| (self.owner, it)).collect();
         self.shares.acknowledge(&self.key(id), all).await.map_err(QueueCallError::into_unavailable)
@@ -250,8 +250,8 @@ impl ShareWorker {
         }
     }
 
-    fn pace(&self) -> std::sync::MutexGuard<'_, Pace> {
-        self.pace.lock().expect("no holder panics")
+    fn flow(&self) -> std::sync::MutexGuard<'_, FlowControl> {
+        self.flow.lock().expect("no holder panics")
     }
 
     fn key(&self, id: PartitionId) -> QueueKey {

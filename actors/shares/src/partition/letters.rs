@@ -45,7 +45,7 @@ impl RunningQueue {
             self.queue.settings.dead_log.as_ref().zip(self.group.letter_author.as_ref())
         else {
             self.letters.failure = None;
-            return self.queue.bury_without_letters();
+            return self.queue.mark_dead_without_letters();
         };
         let (target, dying) = (target.clone(), self.queue.letters_due(now, LETTERS_MAX));
         if dying.is_empty() {
@@ -71,7 +71,7 @@ impl RunningQueue {
     pub(super) fn letters_written(&mut self, result: Result<Vec<LetterResult>, ApiError>) {
         for letter in self.letters.finish(result).into_iter().flatten() {
             match letter {
-                LetterResult::Written(offset) => self.queue.bury(self.shares.now(), offset),
+                LetterResult::Written(offset) => self.queue.mark_dead(self.shares.now(), offset),
                 LetterResult::Expired(offset) => self.queue.expire_dying(self.shares.now(), offset),
             }
         }

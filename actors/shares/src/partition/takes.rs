@@ -101,7 +101,7 @@ impl RunningQueue {
             }
             (take.taken.lock, has_replied) = (self.queue.settings.lock, true);
             if take.taken.ranges.is_empty() {
-                take.taken.hindrance = self.hindrance(now, is_blocked);
+                take.taken.obstacle = self.obstacle(now, is_blocked);
             }
             let result =
                 filled.err().filter(|_| take.taken.ranges.is_empty()).map_or(Ok(take.taken), Err);
@@ -117,7 +117,7 @@ impl RunningQueue {
     }
 
     /// Why a take has got no record, although records may be due.
-    fn hindrance(&self, now: QueueTime, is_reading: bool) -> Option<ApiError> {
+    fn obstacle(&self, now: QueueTime, is_reading: bool) -> Option<ApiError> {
         if is_reading {
             let message =
                 "the queue is still reading records from the disk or the bucket; try again";

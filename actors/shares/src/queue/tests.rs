@@ -229,7 +229,7 @@ impl History {
                 (record.is_handled, record.is_rejected) = (true, true);
                 // A crash may follow the letter.
                 if self.random.chance(percent) {
-                    self.queue.bury(self.now(), letter.offset);
+                    self.queue.mark_dead(self.now(), letter.offset);
                 }
             }
         }

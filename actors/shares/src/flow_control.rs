@@ -10,7 +10,7 @@ use tokio::time::Instant;
 const FIRST_RECORDS_MAX: usize = 8;
 
 #[derive(Debug)]
-pub(crate) struct Pace {
+pub(crate) struct FlowControl {
     records_max: usize,
     last_take: Option<TimedTake>,
 }
@@ -23,9 +23,9 @@ struct TimedTake {
     lock: Duration,
 }
 
-impl Pace {
-    pub(crate) fn new() -> Pace {
-        Pace { records_max: FIRST_RECORDS_MAX, last_take: None }
+impl FlowControl {
+    pub(crate) fn new() -> FlowControl {
+        FlowControl { records_max: FIRST_RECORDS_MAX, last_take: None }
     }
 
     pub(crate) fn records_max(&self) -> usize {
@@ -50,7 +50,7 @@ impl Pace {
 
     /// A worker that renews its locks needs no limit.
     pub(crate) fn renewed(&mut self) {
-        *self = Pace { records_max: usize::MAX, last_take: None };
+        *self = FlowControl { records_max: usize::MAX, last_take: None };
     }
 }
 
@@ -60,12 +60,12 @@ mod tests {
 
     #[test]
     fn the_limit_grows_with_the_speed_and_falls_only_after_an_expired_lock() {
-        let (mut pace, start) = (Pace::new(), Instant::now());
+        let (mut flow, start) = (FlowControl::new(), Instant::now());
         let limits = [1, 29, 40, 9_000].map(|seconds| {
-            pace.took(start, pace.records_max(), Duration::from_secs(30));
-            pace.acknowledged(start + Duration::from_millis(1));
-            pace.acknowledged(start + Duration::from_secs(seconds));
-            pace.records_max()
+            flow.took(start, flow.records_max(), Duration::from_secs(30));
+            flow.acknowledged(start + Duration::from_millis(1));
+            flow.acknowledged(start + Duration::from_secs(seconds));
+            flow.records_max()
         });
         assert_eq!(limits, [160, 160, 80, 1]);
     }
