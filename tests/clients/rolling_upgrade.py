@@ -6,6 +6,7 @@ The new release plans for eight cores, so it asks for several streams. Then each
 Fails if a record is lost, doubled or reordered, or if a partition acknowledges nothing for a second.
 A schema above 64 KiB must be refused until the last node is upgraded.
 A queue must keep its delayed and dead jobs, and work at each node after each step.
+So must a mirror, a denial and the backup. At the end, a restore from the bucket must give all records.
 """
 
 import sys
@@ -16,11 +17,14 @@ from functools import partial
 from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
+from mirroring.upgrade import check_mirror, check_upgraded_mirror, describe_source, prepare_mirror
 from queues.upgrade import check_queue, check_upgraded_queue, prepare_queue
 from scenario.checks import TIMEOUT_S, wait_until
 from scenario.cluster import three_pyramids
-from scenario.node import Node
+from scenario.node import Node, single_node
 from scenario.web import Response
+from security.upgrade import check_rules, check_upgraded_rules, prepare_rules
+from tiering.servers.folder import Folder
 from transactions.upgrade import check_readers, check_upgraded_cluster, prepare
 
 LOG = "upgraded"
@@ -62,9 +66,9 @@ class Load(threading.Thread):
         self.acknowledged_at[partition] = now
 
 
-def check_records(servers: str, count: int) -> None:
+def check_records(servers: str, log: str, count: int) -> None:
     consumer = Consumer({"bootstrap.servers": servers, "group.id": "check", "log_level": 0})
-    consumer.assign([TopicPartition(LOG, partition, 0) for partition in range(PARTITIONS)])
+    consumer.assign([TopicPartition(log, partition, 0) for partition in range(PARTITIONS)])
     found: dict[int | None, list[int]] = {partition: [] for partition in range(PARTITIONS)}
 
     def has_all() -> bool:
@@ -103,11 +107,26 @@ def check_new_disks(pyramids: list[Node]) -> None:
         wait_until(lambda: list(disk.glob("journals/*/logs/*/*")), f"a replica in {disk}")
 
 
+def configure(pyramid: Node, source: Node, bucket: Folder) -> None:
+    """The cluster gets rules, and the load has no login."""
+    pyramid.settings |= bucket.settings(pyramid.name)
+    pyramid.flags, pyramid.obelisks[0].flags = ["--insecure"], ["--insecure"]
+    describe_source(pyramid, source)
+
+
 def main(earlier: str, binary: str) -> None:
-    with tempfile.TemporaryDirectory() as folder, three_pyramids(earlier, folder) as pyramids:
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        single_node(earlier, tempfile.mkdtemp(dir=folder)) as source,
+        three_pyramids(
+            earlier, folder, partial(configure, source=source, bucket=Folder(Path(folder)))
+        ) as pyramids,
+    ):
         pyramids[0].request("/v1/logs", {"name": LOG, "partitions": PARTITIONS})
         prepare(pyramids[0])
         prepare_queue(pyramids[0])
+        prepare_mirror(pyramids[0], source)
+        prepare_rules(pyramids[0])
         servers = ",".join(pyramid.kafka for pyramid in pyramids)
         load = Load(servers)
         load.start()
@@ -116,6 +135,9 @@ def main(earlier: str, binary: str) -> None:
         for pyramid in pyramids:
             check_readers(pyramids, ["plain"])
             check_queue(pyramids)
+            check_mirror(pyramid, source)
+            check_rules(pyramids)
+            pyramid.run("backup", "now")
             if pyramid is not pyramids[0]:
                 refusal = create_wide_log(pyramids[0])
                 assert b"feature level 8" in refusal.body, refusal
@@ -123,6 +145,8 @@ def main(earlier: str, binary: str) -> None:
         assert (created := create_wide_log(pyramids[0])).status < 300, created
         check_upgraded_cluster(pyramids)
         check_upgraded_queue(pyramids)
+        check_upgraded_mirror(pyramids[0], source)
+        check_upgraded_rules(pyramids)
         for pyramid in pyramids:
             pyramid.flags.append(f"--disks={pyramid.data}-disk")
             gaps_s.append(upgrade(pyramid, binary, load))
@@ -130,7 +154,10 @@ def main(earlier: str, binary: str) -> None:
         load.stopped.set()
         load.join(2 * TIMEOUT_S)
         assert not load.errors, load.errors[:5]
-        check_records(servers, load.sent)
+        check_records(servers, LOG, load.sent)
+        pyramids[0].run("backup", "now")
+        pyramids[0].run("log", "restore", LOG, "--as=restored")
+        check_records(servers, "restored", load.sent)
     gaps = ", ".join(f"{gap_s:.2f}" for gap_s in gaps_s)
     print(f"{load.sent * PARTITIONS} records are there once; longest gaps in seconds: {gaps}")
     assert max(gaps_s) < GAP_MAX_S
