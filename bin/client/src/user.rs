@@ -15,7 +15,7 @@ pub enum UserCommand {
     Create(PasswordArguments),
     /// Give a user a new password; this ends its connections and tokens
     Password(PasswordArguments),
-    /// Delete a user with its rules and quotas
+    /// Delete a user with its grants and quotas; its denials stay
     Delete {
         /// Name of the user
         name: String,
@@ -48,7 +48,7 @@ pub fn run(command: UserCommand) -> Result<(), Failure> {
         }
         UserCommand::Delete { name, api } => {
             let user: ChangedUser = block_on(api.client()?.delete(&path(&name)))?;
-            api.print(&user, || format!("deleted the user {name} with its rules and quotas"))
+            api.print(&user, || format!("deleted the user {name} with its grants and quotas"))
         }
         UserCommand::List { api } => {
             let UserList { users } = block_on(api.client()?.get("/v1/users"))?;

@@ -53,6 +53,13 @@ impl Access {
                     let set = |name| AccessChange::SetQuota(Some(name), *kind, *rate);
                     effective.extend(names.into_iter().map(set));
                 }
+                // A certificate or a provider can still log in with this name, and has the rights of `*`.
+                AccessChange::DeleteUser(user) => {
+                    let (state, principal) = (self.state(), format!("User:{user}"));
+                    let denials = state.rules().filter(|it| it.deny && it.principal == principal);
+                    effective.push(change.clone());
+                    effective.extend(denials.cloned().map(AccessChange::AddRule));
+                }
                 other => effective.push(other.clone()),
             }
         }

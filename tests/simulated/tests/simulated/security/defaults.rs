@@ -82,6 +82,18 @@ fn no_node_removes_the_last_rule_that_secures_another_one() {
 }
 
 #[test]
+fn the_denials_of_a_deleted_user_stay() {
+    simulate(|| {
+        let admin = Cluster::plan().secure().start();
+        admin.add_user("intern", "--consume --log menu");
+        admin.grant("intern", "--deny --operation all --log salaries");
+        admin.shell("user delete intern");
+        let rules = admin.get("/v1/rules")["rules"].to_string();
+        assert!(rules.contains("salaries") && !rules.contains("menu"), "{rules}");
+    });
+}
+
+#[test]
 fn a_queue_of_a_client_without_a_login_writes_its_letters_on_a_secure_node() {
     simulate(|| {
         let cluster = Cluster::plan().start();
