@@ -234,3 +234,81 @@ fn a_cycle_of_calls_is_refused_before_its_last_call_is_made() {
         assert!(logs.contains("ring.link/c → ring.link/a → ring.link/b → ring.link/c"), "{logs}");
     });
 }
+
+const TRANSFER: &str = r#"
+(defactor counter [n] :durable true (init [] 0) (receive :n -> (reply n) k -> (recur (+ n k))))
+(defproc transfer [cents to]
+  (append-value :moves (- cents))
+  (send (actor :counter "a") cents)
+  (? (parse-int to))
+  (append-value :moves cents)
+  (ok cents))
+"#;
+
+#[test]
+fn a_procedure_that_would_run_without_a_commit_is_refused() {
+    simulate(|| {
+        let node = DevNode::start();
+        let client = node.client;
+        client.create_log("moves", 1);
+        // The first deployment has a check of its own, because it creates the internal logs.
+        for _ in 0..2 {
+            let text = format!("(defn pay [] (transfer 5 \"x\")){TRANSFER}");
+            let refused = client.try_deploy("bank", &text).unwrap();
+            assert_eq!(refused.status, 400);
+            assert_eq!(refused.json().unwrap()["diagnostics"][0]["place"]["line"], 1);
+            client.deploy("bank", TRANSFER);
+        }
+        // The compiler does not see this call.
+        client.create_log("orders", 1);
+        let hidden = "(deftrigger pay :on :orders [to] (transfer 5 to)) (defn f [] (pay \"x\"))";
+        client.deploy("bank", &format!("{hidden}{TRANSFER}"));
+        assert_refused(client.try_call("bank", "f", json!([])), "program-fault", "not be atomic");
+        assert_eq!(client.sql("SELECT count(*) FROM moves"), json!([[0]]));
+        node.stop();
+    });
+}
+
+#[test]
+fn a_procedure_that_returns_an_error_adds_nothing_to_the_commit_of_its_caller() {
+    simulate(|| {
+        let node = DevNode::start();
+        let client = node.client;
+        client.create_log("moves", 1);
+        client.create_log("orders", 1);
+        let callers = r#"
+            (defproc both [n] (transfer n "1") (transfer 1000 "x") (transfer (inc n) "1"))
+            (defproc undone [] (transfer 2000 "1") (error :no))
+            (defactor teller [] :durable true (receive n -> (do (undone) (reply (both n)))))
+            (deftrigger pay :on :orders [record] (both 5) (undone))"#;
+        client.deploy("bank", &format!("{TRANSFER}{callers}"));
+        assert_eq!(client.call("bank", "both", json!([1])), json!({"ok": 2}));
+        assert_eq!(client.ask("bank.teller/a", json!(3)), json!({"ok": 4}));
+        client.produce("orders", [json!({"value": "x"})]).unwrap();
+        let moves = "SELECT count(*), sum(CAST(text(_value) AS BIGINT)) FROM moves";
+        client.wait_for_rows(moves, &json!([[12, 0]]));
+        let counted = "SELECT state FROM sys.durable_actors WHERE kind = 'bank.counter'";
+        client.wait_for_rows(counted, &json!([[r#"{"n":21}"#]]));
+        node.stop();
+    });
+}
+
+#[test]
+fn a_key_of_json_or_sql_keeps_its_whole_name_in_a_stored_state() {
+    simulate(|| {
+        let node = DevNode::start();
+        let program = r#"
+            (defactor units [seen] :durable true
+              (init [] [:user/id])
+              (receive :names -> (reply (map name seen)) reading -> (recur (into seen (keys reading)))))
+            (defn columns [] (map name (keys (first (query "SELECT 1 AS \"m/s\"")))))"#;
+        node.client.deploy("p", program);
+        node.client.ask("p.units/a", json!({"km/h": 50, "kitchen/temperature": 21}));
+        assert_eq!(
+            node.client.ask("p.units/a", json!("names")),
+            json!(["id", "kitchen/temperature", "km/h"])
+        );
+        assert_eq!(node.client.call("p", "columns", json!([])), json!(["m/s"]));
+        node.stop();
+    });
+}
