@@ -16,7 +16,7 @@ use crate::reply_cache::CommandId;
 use crate::{ActorIdentity, DurableActors, RecordCall};
 use bytes::Bytes;
 use pyralog_directory::FeatureLevel;
-use pyralog_messaging::{ActorAddress, BodyFormat, Envelope, signature};
+use pyralog_messaging::{ActorAddress, BodyFormat, CBOR_LEVEL, Envelope, signature};
 use pyralog_model::{ApiError, ErrorCode, NodeNumber};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -177,7 +177,7 @@ impl DurableActors {
         }
     }
 
-    /// Sends postcard if `format` asks for it and the kind has the same types, and JSON otherwise.
+    /// Sends `format` if the kind has the same types and all nodes know the format, and JSON otherwise.
     pub(crate) async fn command_typed<Q: Serialize, A: DeserializeOwned>(
         &self,
         actor: &ActorIdentity,
@@ -188,11 +188,19 @@ impl DurableActors {
     ) -> Result<ShardResponse, ApiError> {
         // A command with an idempotency key is sent as JSON, because a repeat over HTTP must have
         // the same digest.
-        if format == BodyFormat::Postcard && options.idempotency_key.is_none() {
-            let body = Envelope::encode(BodyFormat::Postcard, &command)?;
+        let is_known = match format {
+            BodyFormat::Cbor => self.0.shen.view().directory().supported_level() >= CBOR_LEVEL,
+            BodyFormat::Postcard | BodyFormat::Json => true,
+        };
+        if format != BodyFormat::Json && is_known && options.idempotency_key.is_none() {
+            let body = Envelope::encode(format, &command)?;
             let signature = Some(signature_hash(&signature::<Q, A>()));
             match self.command(actor, body, signature, options, mode).await? {
                 ShardResponse::OtherSignature => {}
+                // The reply cache stores only whether a reply is JSON.
+                ShardResponse::Reply(reply) if reply.format != BodyFormat::Json => {
+                    return Ok(ShardResponse::Reply(Envelope { format, ..reply }));
+                }
                 response => return Ok(response),
             }
         }

@@ -89,7 +89,7 @@ impl DurableActors {
     /// The keyed actor of this kind with this key.
     pub fn keyed_actor<Q, A>(&self, kind: &str, key: &str) -> KeyedHandle<Q, A> {
         let target = ActorIdentity::new(kind, key).map(|actor| (self.clone(), actor));
-        KeyedHandle { target, format: BodyFormat::Postcard, types: PhantomData }
+        KeyedHandle { target, format: BodyFormat::Cbor, types: PhantomData }
     }
 }
 
@@ -97,11 +97,16 @@ impl<Q, A> KeyedHandle<Q, A> {
     /// A handle whose calls all fail with this error, for a node that cannot reach actors.
     #[doc(hidden)]
     pub fn failing(error: ApiError) -> KeyedHandle<Q, A> {
-        KeyedHandle { target: Err(error), format: BodyFormat::Postcard, types: PhantomData }
+        KeyedHandle { target: Err(error), format: BodyFormat::Cbor, types: PhantomData }
     }
 
-    /// Encodes messages and replies as JSON instead of postcard. Use it if two programs may have
-    /// different versions of a type, or if a type needs a self-describing format.
+    /// Encodes messages and replies as postcard, which is smaller and faster than CBOR. It has no names
+    /// of fields, so an actor with another version of a type can misread them without an error.
+    pub fn postcard(self) -> KeyedHandle<Q, A> {
+        KeyedHandle { format: BodyFormat::Postcard, ..self }
+    }
+
+    /// Encodes them as JSON.
     pub fn json(self) -> KeyedHandle<Q, A> {
         KeyedHandle { format: BodyFormat::Json, ..self }
     }

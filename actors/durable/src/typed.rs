@@ -86,7 +86,7 @@ impl DurableActors {
     /// The actor of this kind with this key.
     pub fn durable<K: DurableActor>(&self, key: &str) -> DurableHandle<K> {
         let target = ActorIdentity::new(K::KIND, key).map(|actor| (self.clone(), actor));
-        DurableHandle { target, format: BodyFormat::Postcard, kind: PhantomData }
+        DurableHandle { target, format: BodyFormat::Cbor, kind: PhantomData }
     }
 }
 
@@ -94,11 +94,16 @@ impl<K: DurableActor> DurableHandle<K> {
     /// A handle whose calls all fail with this error, for a node that cannot reach actors.
     #[doc(hidden)]
     pub fn failing(error: ApiError) -> DurableHandle<K> {
-        DurableHandle { target: Err(error), format: BodyFormat::Postcard, kind: PhantomData }
+        DurableHandle { target: Err(error), format: BodyFormat::Cbor, kind: PhantomData }
     }
 
-    /// Encodes commands and replies as JSON instead of postcard. Use it if two programs may have
-    /// different versions of a type, or if a type needs a self-describing format.
+    /// Encodes commands and replies as postcard, which is smaller and faster than CBOR. It has no names
+    /// of fields, so an actor with another version of a type can misread them without an error.
+    pub fn postcard(self) -> DurableHandle<K> {
+        DurableHandle { format: BodyFormat::Postcard, ..self }
+    }
+
+    /// Encodes them as JSON.
     pub fn json(self) -> DurableHandle<K> {
         DurableHandle { format: BodyFormat::Json, ..self }
     }

@@ -6,6 +6,7 @@
 //! └─ registry   worker     follows the directory: starts and stops the peers, lists partitions
 //! ```
 
+use crate::envelope::CBOR_LEVEL;
 use crate::messaging::Messaging;
 use crate::service::MessagingService;
 use pyralog_behaviour::{ChildSpec, RestartIntensity, SupervisorMessage, SupervisorSpec, Vitals};
@@ -67,6 +68,7 @@ async fn follow_directory(
     loop {
         vitals.handled();
         let present = directory.borrow_and_update().clone();
+        messaging.set_has_cbor(present.supported_level() >= CBOR_LEVEL);
         // Before this node has a number, its peers could not reply.
         if let Some(own) = present.node_of_store(store) {
             let others = present.pyramids().filter(|node| node.number != own.number);

@@ -1,6 +1,8 @@
 //! Encoded messages and replies.
 
+use crate::cbor;
 use postcard::SerializerError;
+use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode, take_postcard};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -9,6 +11,9 @@ use std::any::type_name;
 /// The longest encoded message or reply. It fits into one call of a link.
 pub const MESSAGE_BYTES_MAX: usize = 1_000_000;
 
+/// A node can decode [`BodyFormat::Cbor`] if it supports this level.
+pub const CBOR_LEVEL: FeatureLevel = FeatureLevel(8);
+
 /// The encoding of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BodyFormat {
@@ -16,6 +21,9 @@ pub enum BodyFormat {
     Postcard,
     /// For HTTP, and for callers whose types differ from those of the actor.
     Json,
+    /// The default between Rust types. It has the names of fields like JSON, but also exact floats
+    /// and any keys of maps.
+    Cbor,
 }
 
 /// An encoded message or reply.
@@ -44,6 +52,7 @@ impl Envelope {
  _ => "its implementation of `Serialize` has failed".to_owned(),
 }),
             BodyFormat::Json => serde_json::to_vec(value).map_err(|error| error.to_string()),
+            BodyFormat::Cbor => cbor::encode(value),
         };
         let body = body.map_err(|cause| {
             invalid(format!("a {} cannot be encoded: {cause}", short_name(type_name::<T>())))
@@ -78,6 +87,7 @@ impl Envelope {
             BodyFormat::Json => {
                 serde_json::from_slice(&self.body).map_err(|error| error.to_string())
             }
+            BodyFormat::Cbor => cbor::decode(&self.body),
         };
         value.map_err(|cause| {
             invalid(format!("{subject} is not a {}: {cause}", short_name(type_name::<T>())))
@@ -95,7 +105,8 @@ impl Envelope {
     }
 }
 
-const POSTCARD_HELP: &str = "use the same type on both sides, or call `.json()` on the handle";
+const POSTCARD_HELP: &str =
+    "use the same type on both sides, or remove `.postcard()` from the handle";
 
 fn invalid(message: String) -> ApiError {
     ApiError::new(ErrorCode::MessageInvalid, message)
@@ -105,7 +116,7 @@ fn invalid(message: String) -> ApiError {
 /// `Transfer -> Result<i64, String>`.
 ///
 /// Postcard would decode a `u32` as a different `i32` without an error. So a caller uses postcard
-/// only if the actor has the caller's signature, and JSON otherwise.
+/// or CBOR only if the actor has the caller's signature, and JSON otherwise.
 pub fn signature<Q, A>() -> String {
     format!("{} -> {}", short_name(type_name::<Q>()), short_name(type_name::<A>()))
 }
@@ -166,6 +177,17 @@ mod tests {
         let error = Envelope::encode(BodyFormat::Postcard, &value).unwrap_err();
         assert!(error.to_string().contains("`#[serde(flatten)]` needs JSON"), "{error}");
         Envelope::encode(BodyFormat::Json, &value).unwrap();
+    }
+
+    #[test]
+    fn cbor_keeps_a_value_exactly_or_refuses_it() {
+        // serde_json reads the first float as its neighbour.
+        let floats = vec![Some(0.945_270_695_553_922_3_f64), Some(f64::INFINITY), None];
+        let value = (floats, BTreeMap::from([((1_u8, 2_u8), u128::MAX)]), Some([None::<u8>]));
+        assert_eq!(Envelope::encode(BodyFormat::Cbor, &value).unwrap().decode(), Ok(value));
+        let nested = Envelope::encode(BodyFormat::Cbor, &[Ok::<_, ()>(Some(None::<u8>))]);
+        assert!(nested.unwrap_err().message.contains("would arrive as `None`"));
+        Envelope::encode(BodyFormat::Cbor, &BTreeMap::from([(1, Some(()))])).unwrap_err();
     }
 
     #[test]

@@ -17,6 +17,7 @@
 //!
 //! `registry` and `send_queue` are state machines without I/O.
 
+mod cbor;
 mod envelope;
 mod mailbox;
 mod request;
@@ -44,7 +45,7 @@ mod flock;
 mod tests;
 
 pub use children::{MessagingArguments, messaging_child};
-pub use envelope::{BodyFormat, Envelope, MESSAGE_BYTES_MAX, signature};
+pub use envelope::{BodyFormat, CBOR_LEVEL, Envelope, MESSAGE_BYTES_MAX, signature};
 pub use flock::{Flock, FlockActor, FlockEvents};
 pub use mailbox::MailboxLimits;
 pub use messaging::{Messaging, MessagingMetrics};

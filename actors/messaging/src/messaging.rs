@@ -16,7 +16,7 @@ use pyralog_env::Entropy;
 use pyralog_model::{ApiError, NodeNumber};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::{broadcast, watch};
@@ -43,6 +43,8 @@ struct SharedMessaging {
     /// Each subscriber whose pattern can match partitions has a clone.
     partition_subscribers: Arc<()>,
     lost: AtomicU64,
+    /// Whether all nodes can decode CBOR.
+    has_cbor: AtomicBool,
 }
 
 /// What routing needs.
@@ -88,12 +90,21 @@ impl Messaging {
             partitions: OnceLock::new(),
             partition_subscribers: Arc::default(),
             lost: AtomicU64::new(0),
+            has_cbor: AtomicBool::new(false),
         }))
     }
 
     /// This node's number. 0 before it has joined a cluster.
     pub fn node(&self) -> NodeNumber {
         self.read(|names| names.registry.node())
+    }
+
+    pub(crate) fn has_cbor(&self) -> bool {
+        self.0.has_cbor.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_has_cbor(&self, has_cbor: bool) {
+        self.0.has_cbor.store(has_cbor, Ordering::Relaxed);
     }
 
     /// Serves a name on this node until the slot is dropped.

@@ -27,8 +27,9 @@ const SEND_TIMEOUT: Duration = Duration::from_mins(5);
 pub struct NamedActor<Q, A> {
     messaging: Messaging,
     address: ActorAddress,
-    /// `None` if the handle always sends JSON.
-    signature: Option<String>,
+    signature: String,
+    /// The format for an actor with the same signature.
+    format: BodyFormat,
     /// The last actor on this node that had these types. Messages to it are not encoded.
     local: Mutex<Option<LocalActor<Q, A>>>,
 }
@@ -43,8 +44,8 @@ type TypedMessage<Q, A> = (Q, Option<oneshot::Sender<Result<A, ApiError>>>);
 
 impl<Q, A> NamedActor<Q, A> {
     pub(crate) fn new(messaging: Messaging, address: ActorAddress) -> NamedActor<Q, A> {
-        let signature = Some(signature::<Q, A>());
-        NamedActor { messaging, address, signature, local: Mutex::new(None) }
+        let (signature, format) = (signature::<Q, A>(), BodyFormat::Cbor);
+        NamedActor { messaging, address, signature, format, local: Mutex::new(None) }
     }
 
     /// Sends only to the actor on this node, if several nodes serve the name.
@@ -53,11 +54,15 @@ impl<Q, A> NamedActor<Q, A> {
         NamedActor { address, local: Mutex::new(None), ..self }
     }
 
-    /// Encodes messages for other nodes as JSON instead of postcard. Use it if the two programs may
-    /// have different versions of a type, or if a type needs a self-describing format, as
-    /// `#[serde(untagged)]` and `#[serde(flatten)]` do.
+    /// Encodes messages for other nodes as JSON instead of CBOR.
     pub fn json(self) -> NamedActor<Q, A> {
-        NamedActor { signature: None, ..self }
+        NamedActor { format: BodyFormat::Json, ..self }
+    }
+
+    /// Encodes them as postcard, which is smaller and faster. It has no names of fields, so an actor
+    /// with another version of a type can misread a message without an error.
+    pub fn postcard(self) -> NamedActor<Q, A> {
+        NamedActor { format: BodyFormat::Postcard, ..self }
     }
 
     /// Waits until a node serves the name.
@@ -181,8 +186,9 @@ where
     }
 
     fn format_for(&self, route: &MessageRoute) -> BodyFormat {
-        match self.signature.as_deref().is_some_and(|own| route.signature() == Some(own)) {
-            true => BodyFormat::Postcard,
+        let is_known = self.format != BodyFormat::Cbor || self.messaging.has_cbor();
+        match is_known && route.signature() == Some(&self.signature) {
+            true => self.format,
             false => BodyFormat::Json,
         }
     }
@@ -194,6 +200,7 @@ impl<Q, A> Clone for NamedActor<Q, A> {
             messaging: self.messaging.clone(),
             address: self.address.clone(),
             signature: self.signature.clone(),
+            format: self.format,
             local: Mutex::new(None),
         }
     }

@@ -46,6 +46,7 @@ impl MessagingLink for SimulatedLink {
 fn node(number: u32) -> Messaging {
     let messaging = Messaging::new(&RealEntropy);
     messaging.set_node(NodeNumber(number));
+    messaging.set_has_cbor(true);
     messaging
 }
 

@@ -91,6 +91,7 @@ pub fn encode(value: &Value, format: BodyFormat, program: &Program) -> Result<En
     let body = match format {
         BodyFormat::Json => value.to_json().map(String::into_bytes),
         BodyFormat::Postcard => value.encode(program),
+        BodyFormat::Cbor => return Err(no_cbor()),
     };
     match body.map_err(|error| invalid(format!("the value cannot be sent: {error}")))? {
         body if body.len() <= MESSAGE_BYTES_MAX => Ok(Envelope { format, body }),
@@ -109,8 +110,13 @@ pub fn decode(envelope: &Envelope, program: &Program) -> Result<Value, ApiError>
             Value::from_json(text)
         }
         BodyFormat::Postcard => Value::decode(&envelope.body, program),
+        BodyFormat::Cbor => return Err(no_cbor()),
     }
     .map_err(|error| invalid(format!("the message cannot be read: {error}")))
+}
+
+fn no_cbor() -> ApiError {
+    invalid("an actor of a program takes no CBOR; send JSON".to_owned())
 }
 
 /// Converts the tag of a JSON message to a keyword: `"value"` to `:value`, and `["add", 5]` to

@@ -209,7 +209,7 @@ async fn measure(
             && number < count
         {
             let ((account, cents), sent) = (transfer(number), Instant::now());
-            let account = node.durable::<Account>(&account.to_string());
+            let account = node.durable::<Account>(&account.to_string()).postcard();
             let reply =
                 account.call(Transfer { id: format!("{what} {number}"), cents }, TIMEOUT).await;
             let balance =

@@ -85,8 +85,7 @@ async fn main() -> anyhow::Result<()> {
     let log = node.log("temperatures").partitions(4).create_if_missing().await?;
     let highest = node
         .named("highest", |context| Actor::spawn_linked(None, Highest, (), context.supervisor()))?;
-    // Postcard cannot decode an untagged enum, so other nodes must send JSON too.
-    let actor = node.actor("highest").json();
+    let actor = node.actor("highest");
     let follower =
         ChildSpec::task("follower", "task", move |_| Ok(follow(log.clone(), actor.clone())));
     let both = move |_| SupervisorSpec::one_for_all(vec![highest.clone(), follower.clone()]);

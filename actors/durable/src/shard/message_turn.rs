@@ -235,7 +235,9 @@ impl ActorTurn<'_> {
     ) -> Result<ActorOutput, ApiError> {
         let json = match command.format {
             BodyFormat::Json => None,
-            BodyFormat::Postcard => self.kind.command_json(command.clone()).await,
+            BodyFormat::Postcard | BodyFormat::Cbor => {
+                self.kind.command_json(command.clone()).await
+            }
         };
         let json = json.filter(|json| json.len() <= command.body.len().max(1 << 19));
         let command = json.map_or_else(|| command.body.clone(), String::into_bytes);

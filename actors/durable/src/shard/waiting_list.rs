@@ -145,7 +145,9 @@ impl ActorTurn<'_> {
             MessageContent::Command(command) | MessageContent::Response { command, .. } => {
                 let json = match command.format {
                     BodyFormat::Json => String::from_utf8(command.body.clone()).ok(),
-                    BodyFormat::Postcard => self.kind.command_json(command.clone()).await,
+                    BodyFormat::Postcard | BodyFormat::Cbor => {
+                        self.kind.command_json(command.clone()).await
+                    }
                 };
                 (id, WaitingKind::Message, json)
             }

@@ -166,12 +166,14 @@ async fn a_reply_is_only_committed_in_a_format_that_reads_it() {
     node.actors.host::<Parser>().await.unwrap();
     let parser = node.actors.durable::<Parser>("a");
     assert_eq!(parser.call("1.5".into(), TIMEOUT).await, Ok(Untagged::Number(1.5)));
+    let parser = parser.postcard();
+    assert_eq!(parser.call("2.5".into(), TIMEOUT).await, Ok(Untagged::Number(2.5)));
     // JSON has no NaN.
     let unreadable = parser.call("NaN".into(), TIMEOUT).await;
     assert_error(unreadable, ErrorCode::ActorFailed, "nothing was committed");
     let unreadable = parser.call_once("key", "NaN".into(), TIMEOUT).await;
     assert_error(unreadable, ErrorCode::ActorFailed, "nothing was committed");
-    assert_eq!(parser.state(TIMEOUT).await, Ok(1));
+    assert_eq!(parser.state(TIMEOUT).await, Ok(2));
     node.kill().await;
 }
 
@@ -186,16 +188,29 @@ async fn a_reply_of_another_type_does_not_claim_that_nothing_was_committed() {
 }
 
 #[pyralog_scheduler::test(flavor = "multi_thread")]
-async fn handles_send_json_on_request() {
+async fn handles_send_postcard_only_on_request() {
     let node = Machine::new(1).start().await;
     node.actors.host::<Echo<Untagged>>().await.unwrap();
-    let number = || Untagged::Number(1.5);
+    // JSON has no infinity.
+    let number = || Untagged::Number(f64::INFINITY);
     let durable = node.actors.durable::<Echo<Untagged>>("a");
-    assert_error(durable.call(number(), TIMEOUT).await, ErrorCode::MessageInvalid, "`.json()`");
-    assert_eq!(durable.json().clone().call(number(), TIMEOUT).await, Ok(number()));
+    assert_eq!(durable.call(number(), TIMEOUT).await, Ok(number()));
+    let (json, postcard) = (durable.clone().json(), durable.postcard());
+    assert_error(json.call(number(), TIMEOUT).await, ErrorCode::MessageInvalid, "any variant");
+    assert_error(
+        postcard.call(number(), TIMEOUT).await,
+        ErrorCode::MessageInvalid,
+        "`.postcard()`",
+    );
     let keyed = node.actors.keyed_actor::<Untagged, Untagged>("echo", "a");
-    assert_error(keyed.call(number(), TIMEOUT).await, ErrorCode::MessageInvalid, "`.json()`");
-    assert_eq!(keyed.json().clone().call(number(), TIMEOUT).await, Ok(number()));
+    assert_eq!(keyed.call(number(), TIMEOUT).await, Ok(number()));
+    let (json, postcard) = (keyed.clone().json(), keyed.postcard());
+    assert_error(json.call(number(), TIMEOUT).await, ErrorCode::MessageInvalid, "any variant");
+    assert_error(
+        postcard.call(number(), TIMEOUT).await,
+        ErrorCode::MessageInvalid,
+        "`.postcard()`",
+    );
     node.kill().await;
 }
 

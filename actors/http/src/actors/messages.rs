@@ -159,7 +159,7 @@ fn json_message(body: &[u8]) -> Result<Envelope, HttpError> {
 fn reply_response(reply: Envelope) -> Result<Response, HttpError> {
     match reply.format {
         BodyFormat::Json => Ok(([(CONTENT_TYPE, "application/json")], reply.body).into_response()),
-        BodyFormat::Postcard => {
+        BodyFormat::Postcard | BodyFormat::Cbor => {
             Err(HttpError::new(ErrorCode::MessageInvalid, "the actor's reply is not JSON"))
         }
     }

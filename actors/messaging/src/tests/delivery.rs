@@ -91,6 +91,49 @@ async fn a_caller_with_other_types_is_understood_or_refused() {
 }
 
 #[pyralog_scheduler::test]
+async fn a_version_of_a_type_with_swapped_fields_is_understood() {
+    mod old {
+        #[derive(serde::Serialize)]
+        pub struct Transfer {
+            pub from: u8,
+            pub to: u8,
+        }
+    }
+    #[derive(Debug, PartialEq, serde::Deserialize)]
+    struct Transfer {
+        to: u8,
+        from: u8,
+    }
+    struct Recorder(mpsc::UnboundedSender<Envelope>);
+    impl Inbox for Recorder {
+        fn is_running(&self) -> bool {
+            true
+        }
+
+        fn deliver(&self, delivery: Delivery) {
+            self.0.send(delivery.envelope).unwrap();
+        }
+    }
+    let (caller, server, _) = two_nodes();
+    let signature = Some(signature::<Transfer, ()>());
+    let listing = ActorListing { name: "a".into(), kind: "test".into(), signature };
+    let slot = server.register(listing, MailboxLimits::default()).unwrap();
+    let (sender, mut received) = mpsc::unbounded_channel();
+    slot.occupy(std::sync::Arc::new(Recorder(sender)));
+    let actor = caller.actor::<old::Transfer, ()>("a");
+    let mut send = async |actor: NamedActor<_, _>| {
+        actor.send(old::Transfer { from: 1, to: 2 }).await.unwrap();
+        let envelope = received.recv().await.unwrap();
+        (envelope.format, envelope.decode::<Transfer>().unwrap())
+    };
+    assert_eq!(send(actor.clone()).await, (BodyFormat::Cbor, Transfer { from: 1, to: 2 }));
+    // The cluster has a node of an earlier release.
+    caller.set_has_cbor(false);
+    assert_eq!(send(actor.clone()).await, (BodyFormat::Json, Transfer { from: 1, to: 2 }));
+    assert_eq!(send(actor.postcard()).await, (BodyFormat::Postcard, Transfer { from: 2, to: 1 }));
+}
+
+#[pyralog_scheduler::test]
 async fn the_largest_reply_arrives_and_a_larger_one_is_an_error() {
     let (caller, server, _) = two_nodes();
     let slot = register(&server, "a");
@@ -101,9 +144,9 @@ async fn the_largest_reply_arrives_and_a_larger_one_is_an_error() {
         }
     });
     let actor = caller.actor::<i32, String>("a");
-    let (first, second) = tokio::join!(actor.call(999_997, TIMEOUT), actor.call(999_997, TIMEOUT));
-    assert_eq!((first.unwrap().len(), second.unwrap().len()), (999_997, 999_997));
-    assert_eq!(actor.call(999_998, TIMEOUT).await.unwrap_err().code, ErrorCode::MessageInvalid);
+    let (first, second) = tokio::join!(actor.call(999_995, TIMEOUT), actor.call(999_995, TIMEOUT));
+    assert_eq!((first.unwrap().len(), second.unwrap().len()), (999_995, 999_995));
+    assert_eq!(actor.call(999_996, TIMEOUT).await.unwrap_err().code, ErrorCode::MessageInvalid);
 }
 
 #[pyralog_scheduler::test]

@@ -63,7 +63,7 @@ async fn main_counter(node: &Pyralog) -> anyhow::Result<CounterActor> {
     if is_alone() {
         serve_counter(node, "main").await?;
     }
-    let counter = node.actor("counter/main");
+    let counter = node.actor("counter/main").postcard();
     counter.wait_until_served().await;
     println!("ready");
     Ok(counter)
