@@ -316,7 +316,9 @@ impl<'a> Compiler<'a> {
     }
 
     fn record_use(&mut self, meaning: Option<Resolved>) -> Option<Resolved> {
-        self.loader.uses.add(meaning, self.span);
+        if let Some(Resolved::Global(index)) = meaning {
+            self.loader.uses.add(index, self.span);
+        }
         meaning
     }
 

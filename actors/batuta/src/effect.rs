@@ -94,6 +94,11 @@ pub enum ProgramEffect {
     GetRecord { log: String, key: Vec<u8> },
     /// A vector of at most `limit` records from an offset on.
     Read { log: String, partition: u32, offset: u64, limit: usize },
+    /// Code of the program calls a procedure. A savepoint, whose form the host chooses.
+    BeginProcedure,
+    /// That procedure has returned. If it has failed, the host discards what it has added to the
+    /// commit since the savepoint. `nil`.
+    EndProcedure { savepoint: Value, has_failed: bool },
     /// A new Scarab id.
     ScarabId,
     /// A strict timestamp.
@@ -129,6 +134,11 @@ pub enum ProgramEffect {
 }
 
 impl ProgramEffect {
+    /// Whether this only begins or ends a procedure. A host that allows no effects answers `nil`.
+    pub fn is_savepoint(&self) -> bool {
+        matches!(self, ProgramEffect::BeginProcedure | ProgramEffect::EndProcedure { .. })
+    }
+
     /// The function or form that has this effect.
     pub fn name(&self) -> &'static str {
         use ProgramEffect::*;
@@ -158,6 +168,7 @@ impl ProgramEffect {
             Append { .. } => "append",
             GetRecord { .. } => "get-record",
             Read { .. } => "read",
+            BeginProcedure | EndProcedure { .. } => "defproc",
             ScarabId => "scarab-id",
             Timestamp => "timestamp",
             NextCounter(_) => "next-counter",

@@ -132,7 +132,10 @@ pub(crate) fn load(
         return Err(loader.diagnostics);
     }
     loader.uses.end_form();
-    loader.uses.warnings().into_iter().for_each(|warning| loader.warn(warning));
+    let calls = loader.uses.calls_without_commit().take(DIAGNOSTICS_MAX);
+    let calls: Vec<_> = calls.map(|call| loader.program.sources.diagnostic(call)).collect();
+    loader.program.warnings.extend_from_slice(&calls);
+    loader.program.calls_without_commit = calls;
     for (step, name) in loader.supervisor_steps.iter().rev() {
         if loader.supervised.contains(name) {
             loader.program.top_level.remove(*step);
@@ -491,6 +494,7 @@ impl Loader {
             match machine.run(&self.program, u64::MAX) {
                 RunResult::OutOfFuel => {}
                 RunResult::Done(value) => break Evaluation::Value(value),
+                RunResult::Effect(effect) if effect.is_savepoint() => machine.resume(Value::Nil),
                 RunResult::Effect(effect) => {
                     break Evaluation::Impure(format!("`{}` is an effect", effect.name()));
                 }

@@ -43,6 +43,8 @@ pub struct Program {
     pub(crate) declarations: Declarations,
     pub(crate) top_level: Vec<TopLevelStep>,
     pub(crate) warnings: Vec<SourceDiagnostic>,
+    /// The warnings for calls of procedures from code that has no commit.
+    pub(crate) calls_without_commit: Vec<SourceDiagnostic>,
     /// The logs that triggers name in appends, each with the warning for its absence.
     pub(crate) trigger_outputs: Vec<(String, SourceDiagnostic)>,
 }
@@ -139,6 +141,7 @@ impl Program {
             declarations: Declarations::default(),
             top_level: Vec::new(),
             warnings: Vec::new(),
+            calls_without_commit: Vec::new(),
             trigger_outputs: Vec::new(),
         }
     }
@@ -151,6 +154,15 @@ impl Program {
     /// Forms that probably do not do what their author wants. An extension has only its own.
     pub fn warnings(&self) -> &[SourceDiagnostic] {
         &self.warnings
+    }
+
+    /// Refuses a program that calls a procedure from code without a commit. `compile` only warns of
+    /// that, because earlier releases have stored such programs.
+    pub fn check_deployable(&self) -> Result<(), Vec<SourceDiagnostic>> {
+        match &self.calls_without_commit[..] {
+            [] => Ok(()),
+            calls => Err(calls.to_vec()),
+        }
     }
 
     /// A warning for each missing log that the body of a trigger appends to.

@@ -154,7 +154,7 @@ impl FormReader<'_> {
         match &token.kind {
             TokenKind::Atom(atom) => Some((self.atom(atom), token.span)),
             TokenKind::LocalKeyword(name) => {
-                Some((Value::keyword(&format!("{}/{name}", self.namespace)), token.span))
+                Some((Value::source_keyword(&format!("{}/{name}", self.namespace)), token.span))
             }
             TokenKind::Close(closer) => self.close(*closer, token.span),
             _ if self.open.len() >= DEPTH_MAX as usize => {

@@ -320,7 +320,10 @@ impl<W: LocalWorld> LocalScheduler<W> {
                 }
                 RunResult::OutOfFuel => return self.schedule(id),
                 RunResult::Done(value) => return self.complete(id, Ok(value)),
-                RunResult::Fault(fault) => return self.complete(id, Err(fault)),
+                RunResult::Fault(fault) => {
+                    self.logs.iter_mut().for_each(|logs| _ = logs.take_held(id));
+                    return self.complete(id, Err(fault));
+                }
             }
         }
     }

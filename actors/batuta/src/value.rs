@@ -22,7 +22,7 @@ use num_rational::BigRational;
 use pattern::RegexPattern;
 use sequence::Sequence;
 use table::SortedTable;
-use text::{LongText, ShortText};
+use text::{LongText, ShortText, split_namespace};
 use triomphe::Arc;
 
 /// Maximum nesting of a value, and of source text.
@@ -136,11 +136,19 @@ impl Value {
         ShortText::new(text).map_or_else(|| Value::String(LongText::new(text)), Value::ShortString)
     }
 
-    /// A keyword. The name has no colon.
+    /// A keyword without a namespace, as data has it. The name has no colon, and may have slashes.
     #[inline]
     pub fn keyword(name: &str) -> Value {
         ShortText::new(name)
             .map_or_else(|| Value::Keyword(LongText::new(name)), Value::ShortKeyword)
+    }
+
+    /// A keyword as the source has it, where `namespace/name` has a namespace.
+    pub(crate) fn source_keyword(text: &str) -> Value {
+        match split_namespace(text) {
+            Some(_) => Value::Keyword(LongText::with_namespace(text)),
+            None => Value::keyword(text),
+        }
     }
 
     /// Bytes.
@@ -307,6 +315,14 @@ impl Value {
 
     pub(crate) fn as_symbol(&self) -> Option<&str> {
         if let Value::Symbol(symbol) = self { Some(&symbol.name) } else { None }
+    }
+
+    /// The namespace and the name of a keyword or a symbol, if it has a namespace.
+    pub(crate) fn namespace_and_name(&self) -> Option<(&str, &str)> {
+        match self {
+            Value::Keyword(text) if text.has_namespace => split_namespace(text.as_str()),
+            _ => split_namespace(self.as_symbol()?),
+        }
     }
 
     /// The text of a keyword or a string.

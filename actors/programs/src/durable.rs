@@ -64,16 +64,6 @@ pub struct PendingCommit {
     sends_charge: MemoryCharge,
 }
 
-/// The size of a [`PendingCommit`] at one moment.
-#[derive(Clone, Copy)]
-pub struct CommitMark {
-    outputs: usize,
-    output_bytes: usize,
-    effects: usize,
-    effect_bytes: usize,
-    sends: usize,
-}
-
 /// The messages of one commit.
 pub struct CommittedSends {
     sends: Vec<DelayedSend>,
@@ -135,23 +125,23 @@ impl PendingCommit {
         self.outputs.iter().any(|timed| timed.output.log == log)
     }
 
-    pub fn mark(&self) -> CommitMark {
-        let (outputs, effects, sends) = (self.outputs.len(), self.effects.len(), self.sends.len());
-        CommitMark {
-            outputs,
-            output_bytes: self.output_bytes,
-            effects,
-            effect_bytes: self.effect_bytes,
-            sends,
-        }
+    /// The numbers of the outputs, effects and sends so far. A procedure keeps them in a register.
+    pub fn savepoint(&self) -> Value {
+        let counts = [self.outputs.len(), self.effects.len(), self.sends.len()];
+        Value::vector(counts.map(|count| Value::Int(count as i64)))
     }
 
-    /// Discards all effects that were collected after `mark`.
-    pub fn truncate(&mut self, mark: CommitMark) {
-        self.outputs.truncate(mark.outputs);
-        self.sends.truncate(mark.sends);
-        self.effects.truncate(mark.effects);
-        (self.output_bytes, self.effect_bytes) = (mark.output_bytes, mark.effect_bytes);
+    /// Discards everything that was collected after a savepoint.
+    pub fn truncate(&mut self, savepoint: &Value) {
+        let mut counts = savepoint.items().into_iter().flatten().filter_map(Value::as_int);
+        // A program can invent a savepoint.
+        let mut kept =
+            |length: usize| counts.next().map_or(length, |count| length.min(count as usize));
+        let outputs = self.outputs.split_off(kept(self.outputs.len()));
+        let effects = self.effects.split_off(kept(self.effects.len()));
+        self.sends.truncate(kept(self.sends.len()));
+        self.output_bytes -= outputs.iter().map(|timed| timed.output.bytes()).sum::<usize>();
+        self.effect_bytes -= effects.iter().map(ActorEffect::bytes).sum::<usize>();
     }
 }
 
@@ -478,13 +468,8 @@ async fn run_procedure(
         return Err(ApiError::new(ErrorCode::RequestInvalid, message));
     }
     let mut execution = Execution::durable(&program, Arc::clone(&code), name);
-    let start = execution.commit().mark();
     let result = execution.call(procedure.function.clone(), arguments).await;
     let result = result.map_err(|halt| execution.failure(&halt))?;
-    // `(? …)` may return an error after some appends. They must not be committed without the others.
-    if matches!(result.as_result(), Some(Err(_))) {
-        execution.commit().truncate(start);
-    }
     let reply = address::encode(&result, BodyFormat::Json, &code.program)?;
     execution.decide(StateChange::Unchanged, reply).await
 }

@@ -67,6 +67,8 @@ impl EffectJournal {
             Effect::Reply { .. }
             | Effect::Caller
             | Effect::Receive { .. }
+            | Effect::BeginProcedure
+            | Effect::EndProcedure { .. }
             | Effect::SelfActor
             | Effect::KeyedActor { .. }
             | Effect::Whereis { .. }

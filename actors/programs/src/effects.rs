@@ -56,7 +56,9 @@ impl EffectHost {
     /// Performs an effect. Rare or slow effects are boxed, which keeps this future small.
     pub async fn perform(&mut self, effect: ProgramEffect) -> EffectResult {
         let name = effect.name();
-        (self.last_failure, self.has_had_effects) = (None, true);
+        if !effect.is_savepoint() {
+            (self.last_failure, self.has_had_effects) = (None, true);
+        }
         self.program.authorize(&effect)?;
         match effect {
             ProgramEffect::Send { to, message } => self.send(to, message, None).await,
@@ -121,6 +123,13 @@ impl EffectHost {
                 Box::pin(self.read(log, partition, offset, limit)).await
             }
             ProgramEffect::Query { sql, parameters } => Box::pin(self.query(sql, parameters)).await,
+            ProgramEffect::BeginProcedure => self.begin_procedure(),
+            ProgramEffect::EndProcedure { savepoint, has_failed } => {
+                if has_failed && let CodePlace::Durable(commit) = &mut self.place {
+                    commit.truncate(&savepoint);
+                }
+                Ok(Value::Nil)
+            }
             ProgramEffect::ScarabId => Box::pin(self.scarab_id()).await,
             ProgramEffect::Timestamp => Box::pin(self.timestamp()).await,
             ProgramEffect::NextCounter(name) => Box::pin(self.next_counter(name)).await,
@@ -145,6 +154,22 @@ impl EffectHost {
         match &self.place {
             CodePlace::Process(process) => Some(process),
             CodePlace::Durable(_) => None,
+        }
+    }
+
+    fn begin_procedure(&self) -> EffectResult {
+        match &self.place {
+            CodePlace::Durable(commit) => Ok(commit.savepoint()),
+            // Only an earlier release can have stored this version. It runs as it did there.
+            CodePlace::Process(_) if self.code.program.check_deployable().is_err() => {
+                Ok(Value::Nil)
+            }
+            // The compiler cannot follow a procedure that is passed on as a value.
+            CodePlace::Process(_) => {
+                let message = "this call of a procedure would not be atomic; call it from a client, \
+                               a `defproc`, a trigger or a durable actor";
+                Err(ApiError::new(ErrorCode::NotSupported, message).into())
+            }
         }
     }
 

@@ -64,6 +64,8 @@ impl RunningProgram {
             | Effect::Caller
             | Effect::Receive { .. }
             | Effect::Accept { .. }
+            | Effect::BeginProcedure
+            | Effect::EndProcedure { .. }
             | Effect::SelfActor
             | Effect::Spawn { .. }
             | Effect::StartSupervisor { .. }

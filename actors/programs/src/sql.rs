@@ -99,6 +99,7 @@ impl ProgramSqlFunction {
             match run_slice(machine, &self.code.program) {
                 RunResult::Done(result) => return self.checked(result),
                 RunResult::OutOfFuel => {}
+                RunResult::Effect(effect) if effect.is_savepoint() => machine.resume(Value::Nil),
                 RunResult::Effect(effect) => {
                     machine.fail(format!("`{}` is not allowed in a SQL function", effect.name()));
                 }

@@ -13,7 +13,7 @@ mod world;
 use crate::flags::{OutputFlag, OutputFormat};
 use bytesize::ByteSize;
 use clap::{Args, Subcommand};
-use pyralog_batuta::{LocalScheduler, MachineLimits, Program};
+use pyralog_batuta::{LocalScheduler, MachineLimits, Program, ProgramSource, SourceDiagnostic};
 use pyralog_text::failure::Failure;
 use pyralog_text::output;
 use std::path::{Path, PathBuf};
@@ -117,9 +117,17 @@ fn run_file(file: &Path, input: &Path, limits: MachineLimits) -> Result<(), Fail
     scheduler.world().conclude(outcome)
 }
 
+fn compile_for_node(
+    sources: &[ProgramSource],
+    limits: MachineLimits,
+) -> Result<Program, Vec<SourceDiagnostic>> {
+    let program = Program::compile(sources, limits)?;
+    program.check_deployable().map(|()| program)
+}
+
 fn check(file: &Path, limits: MachineLimits, format: OutputFormat) -> Result<(), Failure> {
     let sources = sources::load(file)?;
-    match (format, Program::compile(&sources, limits)) {
+    match (format, compile_for_node(&sources, limits)) {
         (OutputFormat::Table, Ok(program)) => {
             report::print_warnings(&program, &sources);
             let warnings = match program.warnings().len() as u64 {

@@ -243,6 +243,34 @@ impl Loader {
         Ok(function)
     }
 
+    /// Stores a function that runs the body of a procedure between `BeginProcedure` and
+    /// `EndProcedure`, so that its caller can commit after `{:error …}`.
+    fn set_procedure(
+        &mut self,
+        new: &NewDefinition,
+        annotations: &Annotations,
+        arities: &[Arity],
+    ) -> Compiled<Value> {
+        let body = Compiler::new(self, new.span).top_function(&new.name, arities)?;
+        let parameters: Vec<Value> = (0..arities[0].parameters.len())
+            .map(|index| Value::symbol(&format!("#{index}")))
+            .collect();
+        let [savepoint, result] = ["#savepoint", "#result"].map(Value::symbol);
+        let bindings = Value::vector([
+            savepoint.clone(),
+            Value::list([Value::symbol("core/%begin-procedure")]),
+            result.clone(),
+            Value::list([body].into_iter().chain(parameters.clone())),
+        ]);
+        let end = Value::list([Value::symbol("core/%end-procedure"), savepoint, result.clone()]);
+        let forms = [Value::list([Value::symbol("core/let"), bindings, end, result])];
+        let arity = Arity { parameters, body: FunctionBody::Script(&forms) };
+        // Without a place, this function is not among the calls of a fault.
+        let function = Compiler::new(self, Span::NONE).top_function(&new.name, &[arity])?;
+        self.set(new, Some(function.clone()), annotations.documentation(new.short_name, arities))?;
+        Ok(function)
+    }
+
     fn function_definition(&mut self, new: &NewDefinition, forms: &[Value]) -> Compiled {
         let (annotations, forms) = Annotations::parse(forms);
         let mut arities = Arity::parse(forms).ok_or_else(|| new.malformed())?;
@@ -263,7 +291,10 @@ impl Loader {
             *body = vec![self.query(query, new.span)?];
         }
         let (name, parameters) = (new.name.clone(), arity.parameters.len());
-        let function = self.set_function(new, &annotations, &arities)?;
+        let function = match new.form {
+            "defproc" => self.set_procedure(new, &annotations, &arities)?,
+            _ => self.set_function(new, &annotations, &arities)?,
+        };
         let declarations = &mut self.program.declarations;
         match new.form {
             "defproc" => {

@@ -1,10 +1,10 @@
-//! Warnings that depend on the whole program, because a definition can follow its use.
+//! Finds the uses of procedures in code that has no commit. This needs the whole program, because
+//! a definition can follow its use.
 
-use crate::loader::Resolved;
 use crate::source::{SourceError, Span};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The uses of names in the code that was compiled so far.
+/// The uses of definitions in the code that was compiled so far.
 #[derive(Default)]
 pub(crate) struct NameUses {
     /// The first use of each definition in the current form of the top level.
@@ -12,21 +12,11 @@ pub(crate) struct NameUses {
     /// The first use of each definition in code whose appends have no common commit.
     outside_commits: BTreeMap<u16, Span>,
     procedures: BTreeSet<u16>,
-    reads_json: bool,
-    /// The first use of the function `name`.
-    takes_name: Option<Span>,
 }
 
 impl NameUses {
-    pub(crate) fn add(&mut self, used: Option<Resolved>, span: Span) {
-        match used {
-            Some(Resolved::Global(index)) => _ = self.in_form.entry(index).or_insert(span),
-            Some(Resolved::Native(native)) if native.name == "json/read" => self.reads_json = true,
-            Some(Resolved::Native(native)) if native.name == "name" => {
-                self.takes_name.get_or_insert(span);
-            }
-            _ => {}
-        }
+    pub(crate) fn add(&mut self, index: u16, span: Span) {
+        self.in_form.entry(index).or_insert(span);
     }
 
     pub(super) fn add_procedure(&mut self, index: u16) {
@@ -44,16 +34,13 @@ impl NameUses {
         }
     }
 
-    pub(super) fn warnings(&self) -> Vec<SourceError> {
+    pub(super) fn calls_without_commit(&self) -> impl Iterator<Item = SourceError> {
         let calls = self.procedures.iter().filter_map(|index| self.outside_commits.get(index));
-        let calls = calls.map(|span| {
-            SourceError::new("this call of a procedure is not atomic", *span)
-                .help("call it from a client, another procedure, a trigger or a durable actor")
-        });
-        let names = self.takes_name.filter(|_| self.reads_json).map(|span| {
-            SourceError::new("`name` gives only \"temp\" for the JSON key \"room1/temp\"", span)
-                .help("`(subs (str key) 1)` gives the whole key")
-        });
-        calls.chain(names).collect()
+        calls.map(|span| {
+            SourceError::new("this call of a procedure is not atomic", *span).help(
+                "call it from a client, a `defproc`, a trigger or a durable actor; or define it \
+                 with `defn` if it needs no commit",
+            )
+        })
     }
 }

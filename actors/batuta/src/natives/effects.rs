@@ -53,6 +53,8 @@ pub(super) static NATIVES: &[Native] = &[
     effect("insert!", (2, 2), "(insert! log data)\nThe same as `append`.", |a, m, _| records::append(a, m)),
     effect("get-record", (2, 2), "(get-record log key)\nThe latest record with the key, or nil.", |a, m, _| Ok(Effect::GetRecord { log: m.name(&a[0])?, key: records::key_bytes(&a[1], m)? })),
     effect("read", (1, 7), "(read log :partition 0 :from 0 :limit 100)\nRecords from an offset on.", read),
+    effect("%begin-procedure", (0, 0), "", |_, _, _| Ok(Effect::BeginProcedure)),
+    effect("%end-procedure", (2, 2), "", |a, _, _| Ok(Effect::EndProcedure { savepoint: take(&mut a[0]), has_failed: matches!(a[1].as_result(), Some(Err(_))) })),
     effect("scarab-id", (0, 0), "(scarab-id)\nA new id that is unique in the cluster.", |_, _, _| Ok(Effect::ScarabId)),
     effect("timestamp", (0, 0), "(timestamp)\nA strict timestamp: it is greater than all earlier ones in the cluster.", |_, _, _| Ok(Effect::Timestamp)),
     effect("next-counter", (1, 1), "(next-counter name)\nThe next value of a counter of the cluster.", |a, m, _| m.name(&a[0]).map(Effect::NextCounter)),

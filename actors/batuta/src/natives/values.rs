@@ -39,7 +39,7 @@ pub(super) static NATIVES: &[Native] = &[
     pure("keyword", (1, 2), "(keyword namespace? name)\nThe keyword with the name of a string or a symbol.", keyword),
     pure("symbol", (1, 1), "(symbol name)\nThe symbol with the name of a string or a keyword.", |a, m| name_of(&a[0], m).map(Value::symbol)),
     pure("name", (1, 1), "(name keyword)\nThe name of a keyword or a symbol, as a string and without its namespace.", |a, m| split_name(&a[0], m).map(|(_, name)| name.into())),
-    pure("namespace", (1, 1), "(namespace keyword)\nThe part of a keyword or a symbol before its `/`, or nil.", |a, m| Ok(split_name(&a[0], m)?.0.map_or(Value::Nil, Value::string))),
+    pure("namespace", (1, 1), "(namespace keyword)\nThe namespace of a keyword or a symbol, or nil. A key of JSON has none.", |a, m| Ok(split_name(&a[0], m)?.0.map_or(Value::Nil, Value::string))),
     pure("%full-name", (1, 1), "", |a, m| name_of(&a[0], m).map(Value::string)),
     pure("gensym", (0, 1), "(gensym prefix?)\nA new symbol for a macro.", generate_symbol),
     pure("bytes", (1, 1), "(bytes value)\nThe bytes of a string in UTF-8, or of integers from 0 to 255.", to_bytes),
@@ -70,27 +70,22 @@ fn name_of<'v>(value: &'v Value, meter: &mut Meter) -> Outcome<&'v str> {
     meter.charge_text(name.len()).map(|()| name)
 }
 
-/// The namespace and the name. A string has no namespace, nor has a name with several `/`.
 fn split_name<'v>(value: &'v Value, meter: &mut Meter) -> Outcome<(Option<&'v str>, &'v str)> {
     let full = name_of(value, meter)?;
-    Ok(match full.split_once('/').filter(|_| value.as_str().is_none()) {
-        Some((namespace, name))
-            if !namespace.is_empty() && !name.is_empty() && !name.contains('/') =>
-        {
-            (Some(namespace), name)
-        }
-        _ => (None, full),
-    })
+    Ok(value.namespace_and_name().map_or((None, full), |(namespace, name)| (Some(namespace), name)))
 }
 
 fn keyword(arguments: &mut [Value], meter: &mut Meter) -> Outcome {
     match &*arguments {
+        [name] if name.namespace_and_name().is_some() => {
+            name_of(name, meter).map(Value::source_keyword)
+        }
         [name] | [Value::Nil, name] => name_of(name, meter).map(Value::keyword),
         _ => {
             let (namespace, name) =
                 (name_of(&arguments[0], meter)?, name_of(&arguments[1], meter)?);
             meter.check_size(2 * (namespace.len() + name.len()))?;
-            Ok(Value::keyword(&format!("{namespace}/{name}")))
+            Ok(Value::source_keyword(&format!("{namespace}/{name}")))
         }
     }
 }

@@ -305,7 +305,7 @@ fn word(text: &str, span: Span) -> Result<TokenKind, SourceError> {
         _ if let Some(name) = text.strip_prefix("::") => {
             return Ok(TokenKind::LocalKeyword(name.to_owned()));
         }
-        _ if let Some(name) = text.strip_prefix(':') => Value::keyword(name),
+        _ if let Some(name) = text.strip_prefix(':') => Value::source_keyword(name),
         _ if text.starts_with('#') => {
             return Err(error("is not valid").help("`#` starts #{set}, #(function), #\"regex\", #_skipped and #|comment|#; a line comment starts with `;`"));
         }

@@ -137,7 +137,8 @@ impl<W: LocalWorld> LocalScheduler<W> {
                 return done();
             }
             other => match &mut self.logs {
-                Some(logs) => logs.perform(other, self.world.now_ms())?,
+                Some(logs) => logs.perform(id, other, self.world.now_ms())?,
+                None if other.is_savepoint() => Value::Nil,
                 None => return Err(needs_node(&other)),
             },
         };

@@ -22,9 +22,13 @@
 //! blob    = varint length | bytes        varint = LEB128
 //! ```
 //!
+//! If a keyword has the form `a/b` but no namespace, its length ends with a redundant zero byte.
+//! Earlier releases read the same length from that.
+//!
 //! The record or frame around the bytes has the checksum.
 
 use super::pattern::{RegexBudget, RegexPattern};
+use super::text::split_namespace;
 use super::{DEPTH_MAX, Value, ValueError, number};
 use crate::program::Program;
 use num_bigint::BigInt;
@@ -144,7 +148,15 @@ impl ValueEncoder<'_> {
                 self.tagged(NAMED, name.as_bytes());
             }
             _ if let Some(text) = value.as_str() => self.tagged(STRING, text.as_bytes()),
-            _ if let Some(name) = value.as_keyword() => self.tagged(KEYWORD, name.as_bytes()),
+            _ if let Some(name) = value.as_keyword() => {
+                self.bytes.push(KEYWORD);
+                self.varint(name.len() as u64);
+                if value.namespace_and_name().is_none() && split_namespace(name).is_some() {
+                    *self.bytes.last_mut().expect("a varint has a byte") |= 0x80;
+                    self.bytes.push(0);
+                }
+                self.bytes.extend_from_slice(name.as_bytes());
+            }
             _ => self.bytes.push(NIL),
         }
         Ok(())
@@ -206,7 +218,10 @@ impl<'a> ValueDecoder<'a> {
             FLOAT => Value::Float(f64::from_le_bytes(self.take(8)?.try_into().expect("8 bytes"))),
             STRING => Value::string(self.text()?),
             BYTES => Value::bytes(self.blob()?),
-            KEYWORD => Value::keyword(self.text()?),
+            KEYWORD => match self.bytes.iter().find(|byte| **byte < 0x80) {
+                Some(0) => Value::keyword(self.text()?),
+                _ => Value::source_keyword(self.text()?),
+            },
             SYMBOL => Value::symbol(self.text()?),
             NAMED => {
                 let name = self.text()?;

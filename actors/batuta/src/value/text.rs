@@ -4,7 +4,7 @@ use triomphe::Arc;
 
 const SHORT_BYTES: usize = 14;
 
-/// Text of at most 14 bytes. Such text is never stored as [`LongText`] in a string or a keyword.
+/// Text of at most 14 bytes. A string or a keyword has such text as [`LongText`] only with a namespace.
 #[derive(Clone, Copy)]
 pub struct ShortText {
     /// Filled up with zeros.
@@ -39,12 +39,22 @@ impl ShortText {
 pub struct LongText {
     text: Box<str>,
     characters: usize,
+    /// Whether the text before the slash is the namespace of a keyword. Comparisons ignore this.
+    pub(crate) has_namespace: bool,
 }
 
 impl LongText {
     pub(crate) fn new(text: impl Into<Box<str>>) -> Arc<LongText> {
         let text = text.into();
-        Arc::new(LongText { characters: text.chars().count(), text })
+        Arc::new(LongText { characters: text.chars().count(), text, has_namespace: false })
+    }
+
+    pub(crate) fn with_namespace(text: &str) -> Arc<LongText> {
+        Arc::new(LongText {
+            characters: text.chars().count(),
+            text: text.into(),
+            has_namespace: true,
+        })
     }
 
     #[inline]
@@ -55,4 +65,11 @@ impl LongText {
     pub(crate) fn characters(&self) -> usize {
         self.characters
     }
+}
+
+/// The namespace and the name in `namespace/name`. A text with several slashes has no namespace.
+pub(crate) fn split_namespace(text: &str) -> Option<(&str, &str)> {
+    text.split_once('/').filter(|(namespace, name)| {
+        !namespace.is_empty() && !name.is_empty() && !name.contains('/')
+    })
 }

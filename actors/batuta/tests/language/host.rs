@@ -67,6 +67,16 @@ fn the_fixture_is_the_encoding_of_its_values() {
 }
 
 #[test]
+fn the_length_of_a_keyword_shows_that_its_slash_is_no_namespace() {
+    let program = compile("(defn names [all] (map name all))");
+    let stored = b"\x01\x0c\x02\x09\x04km/h\x09\x84\x00km/h";
+    let keywords = Value::decode(stored, &program).unwrap();
+    assert_eq!(keywords.encode(&program).unwrap(), stored);
+    let names = value(&program, &program.global("names").unwrap(), vec![keywords]);
+    assert_eq!(names.to_string(), r#"["h" "km/h"]"#);
+}
+
+#[test]
 fn named_functions_reach_the_next_version_and_others_are_refused() {
     let (old, new) =
         (compile("(defn f [] 1) (def g [(fn [] 2)])"), compile("(defn other [a]) (defn f [] 10)"));

@@ -39,7 +39,7 @@ fn a_trigger_that_appends_to_its_own_input_has_a_warning() {
 }
 
 #[test]
-fn a_call_of_a_procedure_without_a_commit_has_a_warning() {
+fn a_call_of_a_procedure_without_a_commit_compiles_but_cannot_be_deployed() {
     for (caller, expect) in [
         ("(defn f [] (p 1))", &["main.ba:1:12: this call of a procedure is not atomic"][..]),
         ("(defn f [] (map p [1]))", &["not atomic"]),
@@ -51,17 +51,11 @@ fn a_call_of_a_procedure_without_a_commit_has_a_warning() {
         ("(defactor a [] :durable true (receive x -> (p x)))", &[]),
         ("(deftest t (p 1))", &[]),
     ] {
-        check(&format!("{caller} (defproc p [x] (append-value :out x))"), expect);
+        let text = format!("{caller} (defproc p [x] (append-value :out x))");
+        check(&text, expect);
+        let program = Program::compile(&[source("main.ba", &text)], MachineLimits::default());
+        assert_eq!(program.unwrap().check_deployable().is_ok(), expect.is_empty(), "{text}");
     }
-}
-
-#[test]
-fn name_has_a_warning_in_a_program_that_reads_json() {
-    let reader = "(defn g [r] (f (keys (! (json/read (:value r))))))";
-    check(&format!("(defn f [all] (map name all)) {reader}"), &["room1/temp"]);
-    check(&format!("(defn f [[one]] (name one)) {reader}"), &["room1/temp"]);
-    check(&format!("(defn f [name] name) {reader}"), &[]);
-    check("(defn f [all] (map name all))", &[]);
 }
 
 #[test]

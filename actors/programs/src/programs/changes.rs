@@ -12,7 +12,7 @@ use crate::sql::sql_name;
 use crate::triggers::check_upgrades;
 use crate::{DeployOutcome, ProgramSources, ProgramStatus, durable, lock};
 use futures::future::join_all;
-use pyralog_batuta::{Declarations, ProgramSource, SourceDiagnostic, TriggerDeclaration};
+use pyralog_batuta::{Declarations, Program, ProgramSource, SourceDiagnostic, TriggerDeclaration};
 use pyralog_durable::ActorIdentity;
 use pyralog_model::{ApiError, ErrorCode, LogName, NodeNumber};
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ impl Programs {
         let services = &self.0.services;
         if CatalogLog::find(&services.shen).is_none() {
             // A program that does not compile must not create the logs.
-            if let Err(diagnostics) = self.0.compile(None, sources.clone()).await? {
+            if let Err(diagnostics) = self.0.compile_new_version(&sources).await? {
                 return Ok(DeployOutcome::Invalid(diagnostics));
             }
             services.durable.create_log().await?;
@@ -186,7 +186,7 @@ impl SharedPrograms {
         let shen = &self.services.shen;
         let log = CatalogLog::find(shen).ok_or_else(|| no_program(name))?;
         let compiled = match &change {
-            ProgramChange::Deploy(sources) => match self.compile(None, sources.clone()).await? {
+            ProgramChange::Deploy(sources) => match self.compile_new_version(sources).await? {
                 Ok(program) => Some(program),
                 Err(diagnostics) => return Ok(StoredChange::Invalid(diagnostics)),
             },
@@ -251,6 +251,14 @@ impl SharedPrograms {
             Ok(running) => running.wait_until_settled(revision, CHANGE_TIMEOUT).await,
             Err(error) => Ok((error.code == ErrorCode::ProgramFault).then_some(error.message)),
         }
+    }
+
+    async fn compile_new_version(
+        &self,
+        sources: &[ProgramSource],
+    ) -> Result<Result<Arc<Program>, Vec<SourceDiagnostic>>, ApiError> {
+        let compiled = self.compile(None, sources.to_vec()).await?;
+        Ok(compiled.and_then(|program| program.check_deployable().map(|()| program)))
     }
 
     /// The program may be stopped, so this compiles its stored version.

@@ -187,14 +187,16 @@ impl<'a> TriggerRun<'a> {
 
     /// Calls a function of the state. After a fault, neither the state nor the commit has changed.
     async fn apply(&mut self, function: &Value, record: Option<Value>) -> Result<(), Halt> {
-        let (mark, arguments) =
-            (self.execution.commit().mark(), self.state.iter().cloned().chain(record).collect());
+        let (savepoint, arguments) = (
+            self.execution.commit().savepoint(),
+            self.state.iter().cloned().chain(record).collect(),
+        );
         let result = self.execution.call(function.clone(), arguments).await;
         let result = result.and_then(|state| match self.checks_states {
             true => self.check_state(&state).map(|()| state),
             false => Ok(state),
         });
-        let state = result.inspect_err(|_| self.execution.commit().truncate(mark))?;
+        let state = result.inspect_err(|_| self.execution.commit().truncate(&savepoint))?;
         (self.state, self.has_new_state) = (self.state.as_ref().map(|_| state), true);
         Ok(())
     }

@@ -9,7 +9,7 @@ use pyralog_api::{
     CallFunctionRequest, DeletedProgram, DeployProgramRequest, DeployProgramResponse, ProgramList,
     ProgramLogLine, ProgramLogPage, ProgramStatus, RollbackProgramRequest, RollbackProgramResponse,
 };
-use pyralog_batuta::{MachineLimits, Program};
+use pyralog_batuta::MachineLimits;
 use pyralog_model::ErrorCode;
 use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_text::output;
@@ -138,7 +138,7 @@ fn path(name: &str) -> String {
 /// Compiles the program here first, because here its mistakes can be drawn with their lines.
 fn deploy(file: &Path, name: Option<String>, api: &ApiFlags) -> Result<(), Failure> {
     let sources = sources::load(file)?;
-    let program = Program::compile(&sources, MachineLimits::default())
+    let program = super::compile_for_node(&sources, MachineLimits::default())
         .map_err(|diagnostics| report::not_compiled(&diagnostics, &sources))?;
     report::print_warnings(&program, &sources);
     let stem = || file.file_stem().unwrap_or_default().to_string_lossy().to_lowercase();

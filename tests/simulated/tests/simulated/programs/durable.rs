@@ -300,7 +300,7 @@ fn a_key_of_json_or_sql_keeps_its_whole_name_in_a_stored_state() {
         let program = r#"
             (defactor units [seen] :durable true
               (init [] [:user/id])
-              (receive :names -> (reply (map name seen)) reading -> (recur (into seen (keys reading)))))
+              (receive "names" -> (reply (map name seen)) reading -> (recur (into seen (keys reading)))))
             (defn columns [] (map name (keys (first (query "SELECT 1 AS \"m/s\"")))))"#;
         node.client.deploy("p", program);
         node.client.ask("p.units/a", json!({"km/h": 50, "kitchen/temperature": 21}));
