@@ -80,7 +80,11 @@ def run_query(page: Page, query: str) -> None:
     page.keyboard.press("Control+Enter")
 
 
-def download_csv(page: Page) -> str:
+def downloaded(page: Page, button: str) -> bytes:
     with page.expect_download() as download:
-        press(page, "Download CSV")
-    return Path(download.value.path()).read_bytes().decode("utf-8-sig")
+        press(page, button)
+    return Path(download.value.path()).read_bytes()
+
+
+def download_csv(page: Page) -> str:
+    return downloaded(page, "Download CSV").decode("utf-8-sig")

@@ -55,7 +55,7 @@ function View({ path: [section = "", name, tab], user }: { path: string[]; user:
     case "":
       return <Overview />;
     case "logs":
-      return name ? <LogView name={name} tab={tab} /> : <LogList />;
+      return name ? <LogView key={name} name={name} tab={tab} /> : <LogList />;
     case "sql":
       return <SqlView user={user} />;
     case "groups":

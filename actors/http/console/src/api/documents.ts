@@ -94,6 +94,7 @@ export interface LogDescription {
   settings: { key: string; value: string }[];
   schema?: { columns: Column[] } | null;
   partitions: LogPartition[];
+  warnings?: string[];
 }
 
 export interface LogRecord {
@@ -104,7 +105,6 @@ export interface LogRecord {
   key: Bytes;
   value: Bytes;
   headers?: { key: string; value: Bytes }[];
-  decoded?: boolean;
   decode_error?: string;
 }
 
@@ -137,6 +137,7 @@ export interface Group extends GroupSummary {
     committed: number | null;
     end: number | null;
     lag: number | null;
+    expired: number | null;
   }[];
   share?: ShareGroup;
 }
@@ -150,6 +151,7 @@ export interface ShareGroup {
     partition: number;
     start: number;
     waiting: number | null;
+    needs_reset?: boolean;
     locked: number;
     delayed: number;
     dying: number;
@@ -197,4 +199,5 @@ export interface Program {
   faults: number;
   last_error: string | null;
   triggers: Trigger[];
+  silent_nodes?: string[];
 }

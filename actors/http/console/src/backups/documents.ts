@@ -8,6 +8,7 @@ export interface PartitionBackup {
   end: number | null;
   uploaded_end: number | null;
   bytes: number | null;
+  lag_ms: number | null;
   restore_percent: number | null;
   error: Cause;
 }
@@ -16,6 +17,7 @@ export interface Backup {
   url: string | null;
   errors: { message: string }[];
   partitions: PartitionBackup[];
+  excluded_logs: { log: string; setting: string; iceberg: boolean }[];
   restore_point: { time_ms: number | null; obstacle: Cause } | null;
 }
 

@@ -6,7 +6,7 @@ import { path, request } from "../api/requests";
 import { Badge, Card, Facts, Page } from "../parts/layout";
 import { Empty, Loaded, Message } from "../parts/states";
 import { Table } from "../parts/table";
-import { sentence, size, sum, time, visible, whole } from "../text/format";
+import { duration, sentence, size, sum, time, visible, whole } from "../text/format";
 import type { Backup, ClusterBackup, PartitionBackup } from "./documents";
 
 const timeOrDash = (unixMs?: number | null): string => (unixMs == null ? "–" : time(unixMs));
@@ -14,6 +14,11 @@ const timeOrDash = (unixMs?: number | null): string => (unixMs == null ? "–" :
 const total = (values: (number | null)[]): number | null => (values.includes(null) ? null : sum(values));
 const waiting = ({ end, uploaded_end }: PartitionBackup): number | null =>
   end === null || uploaded_end === null || uploaded_end > end ? null : end - uploaded_end;
+
+function longestWaitMs(partitions: PartitionBackup[]): number | null {
+  const known = partitions.flatMap((one) => one.lag_ms ?? []);
+  return known.length ? known.reduce((longest, next) => Math.max(longest, next)) : null;
+}
 
 function kindOf(partitions: PartitionBackup[]): string {
   const percents = total(partitions.map((one) => one.restore_percent));
@@ -32,6 +37,7 @@ function Uploads({ partitions }: Backup): VNode {
           { title: "Kind", cell: ([, all]) => <Badge>{kindOf(all)}</Badge> },
           { title: "Size", number: ([, all]) => total(all.map((one) => one.bytes)), format: size },
           { title: "Waiting records", number: ([, all]) => total(all.map(waiting)) },
+          { title: "Oldest has waited", number: ([, all]) => longestWaitMs(all), format: duration },
           {
             title: "Error",
             kind: "wrapped",
@@ -41,6 +47,26 @@ function Uploads({ partitions }: Backup): VNode {
       />
     </Card>
   );
+}
+
+function ExcludedLogs({ excluded_logs }: Backup): VNode | null {
+  return excluded_logs.length ? (
+    <Card title="Logs without a backup">
+      <Table
+        rows={excluded_logs}
+        empty=""
+        columns={[
+          { title: "Log", cell: ({ log }) => <a href={path`#/logs/${log}`}>{log}</a> },
+          {
+            title: "Cause",
+            kind: "wide",
+            cell: ({ setting, iceberg }) =>
+              iceberg ? `${setting}; its Iceberg table still goes to the bucket` : setting,
+          },
+        ]}
+      />
+    </Card>
+  ) : null;
 }
 
 /** The store bills each listing, so only a new point loads the list again. */
@@ -103,6 +129,7 @@ export function BackupView(): VNode {
           ) : (
             <>
               <Summary {...backup} />
+              <ExcludedLogs {...backup} />
               <Uploads {...backup} />
               <RestorePoints {...backup} />
             </>

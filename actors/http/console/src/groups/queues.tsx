@@ -33,6 +33,10 @@ export function lostWithGroup({ partitions }: ShareGroup): string {
   return `its settings, its offsets${lost && `, and ${bound}${lost}`}`;
 }
 
+/** The counts of locked and expired records depend on the partition's leader. */
+const isAvailable = ({ waiting, needs_reset }: ShareGroup["partitions"][number]): boolean =>
+  waiting !== null || Boolean(needs_reset);
+
 export function Queues({ partitions, settings, settings_hidden }: ShareGroup): VNode {
   const problems = partitions.filter(({ problem }) => problem);
   return (
@@ -63,11 +67,11 @@ export function Queues({ partitions, settings, settings_hidden }: ShareGroup): V
             },
             { title: "Partition", number: (one) => one.partition },
             { title: "Waiting", number: (one) => one.waiting },
-            { title: "Locked", number: (one) => one.locked },
+            { title: "Locked", number: (one) => (isAvailable(one) ? one.locked : null) },
             { title: "Delayed", number: (one) => one.delayed },
             { title: "Dead", number: (one) => one.dead + one.dying },
             { title: "Dropped", number: (one) => one.dropped },
-            { title: "Expired", number: (one) => one.expired },
+            { title: "Expired", number: (one) => (isAvailable(one) ? one.expired : null) },
             { title: "Oldest in s", number: ({ oldest_age_ms: ms }) => ms && Math.floor(ms / 1_000) },
           ]}
         />

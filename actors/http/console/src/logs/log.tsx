@@ -18,6 +18,7 @@ import {
 } from "../parts/forms";
 import { Page, Tabs } from "../parts/layout";
 import { Empty, Loaded } from "../parts/states";
+import { Warnings } from "../sql/result";
 import { Partitions, Settings, Summary } from "./description";
 import { KeyVersions } from "./keys";
 import { useLogs } from "./list";
@@ -87,10 +88,16 @@ export function LogView({ name, tab }: { name: string; tab?: string }): VNode {
     ({ partitions }) => 2 * pollDelayMs(partitions.length),
   );
   const [appended, setAppended] = useState<Appended>();
+  const [deletionWarning, setDeletionWarning] = useState<string>();
   const log = list.data?.logs.find((one) => one.name === name);
   const { label, Content } = TABS.find(({ id }) => id === tab) ?? TABS[0];
-  const remove = (): Promise<void> =>
-    request(path`logs/${name}`, { method: "DELETE" }).then(() => go("#/logs"));
+  const remove = async (): Promise<void> => {
+    const { warning } = await request<{ warning?: string }>(path`logs/${name}`, { method: "DELETE" });
+    if (!warning) return go("#/logs");
+    closeDialog();
+    setDeletionWarning(warning);
+    list.refresh();
+  };
   const actions = log && (
     <>
       <a class="button" href={path`#/sql?query=${`SELECT * FROM ${sqlName(name)} LIMIT 100`}`}>
@@ -106,6 +113,7 @@ export function LogView({ name, tab }: { name: string; tab?: string }): VNode {
   );
   return (
     <Page title={name} parent="Logs" actions={actions}>
+      {deletionWarning && <Warnings texts={[deletionWarning]} />}
       {appended && (
         <p class="notice good" role="status">
           The record has offset {appended.last_offset} in partition {appended.partition}.
@@ -115,6 +123,7 @@ export function LogView({ name, tab }: { name: string; tab?: string }): VNode {
         {() =>
           log ? (
             <>
+              <Warnings texts={description.data?.warnings} />
               <Summary log={log} description={description} />
               <Tabs
                 current={label}

@@ -40,17 +40,12 @@ export function RecordTable({ records, empty }: { records: LogRecord[]; empty: s
   );
 }
 
-function RecordDetails({
-  partition,
-  offset,
-  timestamp,
-  scarab_id,
-  key,
-  value,
-  headers = [],
-  decoded,
-  decode_error,
-}: LogRecord): VNode {
+function RecordDetails({ stored, decoded }: { stored: LogRecord; decoded?: LogRecord }): VNode {
+  const { partition, offset, timestamp, scarab_id, key, value, headers = [] } = stored;
+  const jsonOf = (part: "key" | "value"): string | undefined => {
+    const json = decoded?.[part];
+    return typeof json === "string" && json !== stored[part] ? json : undefined;
+  };
   return (
     <>
       <Facts
@@ -59,14 +54,14 @@ function RecordDetails({
           Offset: offset,
           "Time (UTC)": time(timestamp),
           "Scarab id": scarab_id,
-          "Not decoded": decode_error && visible(decode_error),
+          "Not decoded": decoded?.decode_error && visible(decoded.decode_error),
         }}
       />
-      {key !== null && <ValueCard title="Key" value={key} />}
+      {key !== null && <ValueCard title="Key" value={key} decoded={jsonOf("key")} />}
       {value === null ? (
         <Empty text="This record is a tombstone. It has no value." />
       ) : (
-        <ValueCard title={decoded ? "Value, decoded with its schema" : "Value"} value={value} />
+        <ValueCard title="Value" value={value} decoded={jsonOf("value")} />
       )}
       {headers.length > 0 && (
         <Card title="Headers">
@@ -95,13 +90,19 @@ function RecordDetails({
 
 function LoadedRecord({ log, place }: { log: string; place: string }): VNode {
   const [partition = "", offset = ""] = place.split("-");
-  const address = path`logs/${log}/records?partition=${partition}&from=${offset}&limit=1&until_end=true&decode=true`;
-  const found = usePolled(address, (signal) => requestLines<LogRecord>(address, { signal }), ONCE);
+  const address = path`logs/${log}/records?partition=${partition}&from=${offset}&limit=1&until_end=true`;
+  const read = async (from: string, signal: AbortSignal): Promise<LogRecord | undefined> =>
+    (await requestLines<LogRecord>(from, { signal })).find((record) => placeOf(record) === place);
+  const found = usePolled(
+    address,
+    (signal) => Promise.all([read(address, signal), read(`${address}&decode=true`, signal)]),
+    ONCE,
+  );
   return (
     <Loaded from={found}>
-      {([record]) =>
-        record && placeOf(record) === place ? (
-          <RecordDetails {...record} />
+      {([stored, decoded]) =>
+        stored ? (
+          <RecordDetails stored={stored} decoded={decoded} />
         ) : (
           <Empty text="This offset has no committed record. It was compacted or aborted, or it waits for an open transaction." />
         )

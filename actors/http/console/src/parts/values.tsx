@@ -24,17 +24,28 @@ export function Preview({ value, missing = "null" }: { value: Bytes; missing?: s
   );
 }
 
-export function ValueCard({ title, value }: { title: string; value: NonNullable<Bytes> }): VNode {
-  const bytes = useMemo(() => toBytes(value), [value]);
+interface ValueProps {
+  title: string;
+  value: NonNullable<Bytes>;
+  /** The JSON that a schema gives for the value. "Hex" and the download have the stored bytes. */
+  decoded?: string;
+}
+
+export function ValueCard({ title, value, decoded }: ValueProps): VNode {
+  const stored = useMemo(() => toBytes(value), [value]);
+  const readable = useMemo(() => (decoded === undefined ? stored : toBytes(decoded)), [stored, decoded]);
   const [chosen, choose] = useState<string>();
-  const shown = bytes.subarray(0, SHOWN_BYTES_MAX);
-  const text = new TextDecoder("utf-8", { ignoreBOM: true }).decode(shown);
+  const text = new TextDecoder("utf-8", { ignoreBOM: true }).decode(readable.subarray(0, SHOWN_BYTES_MAX));
   const forms =
-    typeof value === "string" ? [...(isJsonDocument(text) ? ["JSON"] : []), "Text", "Hex"] : ["Hex", "Text"];
+    typeof (decoded ?? value) === "string"
+      ? [...(isJsonDocument(text) ? ["JSON"] : []), "Text", "Hex"]
+      : ["Hex", "Text"];
   const form = chosen ?? forms[0];
+  const bytes = form === "Hex" ? stored : readable;
+  const shown = bytes.subarray(0, SHOWN_BYTES_MAX);
   const actions = (
     <>
-      <small>{size(bytes.length)}</small>
+      <small>{size(stored.length)}</small>
       <div class="choice">
         {forms.map((one) => (
           <button type="button" key={one} aria-pressed={one === form} onClick={() => choose(one)}>
@@ -42,13 +53,18 @@ export function ValueCard({ title, value }: { title: string; value: NonNullable<
           </button>
         ))}
       </div>
-      <button type="button" onClick={() => download("value.bin", bytes)}>
+      <button type="button" onClick={() => download("value.bin", stored)}>
         Download
       </button>
+      {decoded !== undefined && (
+        <button type="button" onClick={() => download("value.json", readable)}>
+          Download JSON
+        </button>
+      )}
     </>
   );
   return (
-    <Card title={title} actions={actions}>
+    <Card title={decoded === undefined ? title : `${title}, decoded with its schema`} actions={actions}>
       {form === "JSON" && (
         <pre>
           {indentJson(text).map((part, at) => (

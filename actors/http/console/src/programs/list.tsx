@@ -9,6 +9,14 @@ import { Loaded } from "../parts/states";
 import { Table } from "../parts/table";
 import { size, sum, visible } from "../text/format";
 
+export function SilentNodes({ names }: { names: string[] }): VNode | null {
+  return names.length ? (
+    <p class="notice warning">
+      No answer from {visible([...new Set(names)].join(", "))}. The figures and the output are incomplete.
+    </p>
+  ) : null;
+}
+
 export function Triggers({ triggers }: { triggers: Trigger[] }): VNode {
   return (
     <Card title="Triggers">
@@ -58,6 +66,7 @@ export function ProgramList(): VNode {
   );
   return (
     <Page title="Programs">
+      <SilentNodes names={list.data?.programs.flatMap((one) => one.silent_nodes ?? []) ?? []} />
       <Loaded from={list}>
         {({ programs }) => (
           <div class="card">

@@ -8,7 +8,7 @@ import { path, request } from "../api/requests";
 import { Card, Facts, Page, State } from "../parts/layout";
 import { Empty, Loaded } from "../parts/states";
 import { size, timeOfDay, visible, whole } from "../text/format";
-import { Triggers } from "./list";
+import { SilentNodes, Triggers } from "./list";
 
 const LINES_MAX = 200;
 const LINE_LENGTH_MAX = 4_000;
@@ -111,6 +111,7 @@ export function ProgramView({ name }: { name: string }): VNode {
                 Faults: whole(program.faults),
               }}
             />
+            <SilentNodes names={program.silent_nodes ?? []} />
             {program.last_error && (
               <p class="notice warning">Last error: {visible(program.last_error, LINE_LENGTH_MAX)}</p>
             )}

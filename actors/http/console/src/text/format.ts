@@ -21,6 +21,13 @@ export function size(bytes?: number | null): string {
   return `${Number((bytes / 1000 ** power).toPrecision(3))} ${SIZE_UNITS[power]}`;
 }
 
+/** Rounds down to the largest unit of which it has at least two. */
+export function duration(ms?: number | null): string {
+  if (ms == null) return UNKNOWN;
+  const [unit, unitMs] = Object.entries(TIME_UNITS_MS).find(([, one]) => ms >= 2 * one) ?? ["second", 1_000];
+  return count(Math.floor(ms / unitMs), unit);
+}
+
 /** In UTC, like the times of SQL. A producer can send a timestamp that no date can hold. */
 export function time(unixMs: number): string {
   const date = new Date(unixMs);
