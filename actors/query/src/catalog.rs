@@ -59,7 +59,10 @@ impl CatalogProvider for QueryCatalog {
     fn schema(&self, name: &str) -> Option<Arc<dyn SchemaProvider>> {
         match name {
             LOGS | PUBLIC => Some(self.logs.clone()),
-            LATEST => Some(Arc::new(LatestSchema(self.logs.clone()))),
+            LATEST => Some(Arc::new(LatestSchema {
+                logs: self.logs.clone(),
+                snapshot: Arc::clone(&self.logs.snapshot),
+            })),
             SYSTEM => Some(Arc::clone(&self.system)),
             _ => Some(Arc::new(CatalogSchema::named(
                 name,

@@ -1,6 +1,7 @@
 //! The schema `latest`: for each log, a view with the newest record of each key. As for a lookup by key, the
-//! offset decides within a partition, and the timestamp between partitions.
+//! offset decides within a partition, and the time of the append between partitions.
 
+use crate::catalog::QuerySnapshot;
 use crate::functions::builtin::ranks::{
     RANK_IN_LOG, RANK_IN_PARTITION, RANKED_OFFSET, RANKED_PARTITION,
 };
@@ -11,26 +12,32 @@ use datafusion::common::Column;
 use datafusion::datasource::{ViewTable, provider_as_source};
 use datafusion::error::Result;
 use datafusion::functions_aggregate::expr_fn::max;
-use datafusion::logical_expr::{Expr, JoinType, LogicalPlan, LogicalPlanBuilder, cast, col};
+use datafusion::logical_expr::{
+    Expr, JoinType, LogicalPlan, LogicalPlanBuilder, cast, col, lit, when,
+};
 use std::sync::Arc;
 
 /// Wraps the schema of the logs.
 #[derive(Debug)]
-pub(crate) struct LatestSchema(pub(crate) Arc<dyn SchemaProvider>);
+pub(crate) struct LatestSchema {
+    pub(crate) logs: Arc<dyn SchemaProvider>,
+    pub(crate) snapshot: Arc<QuerySnapshot>,
+}
 
 #[async_trait]
 impl SchemaProvider for LatestSchema {
     fn table_names(&self) -> Vec<String> {
-        self.0.table_names()
+        self.logs.table_names()
     }
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>> {
-        let Some(log) = self.0.table(name).await? else { return Ok(None) };
-        Ok(Some(Arc::new(ViewTable::new(view_of(log)?, None))))
+        let Some(log) = self.logs.table(name).await? else { return Ok(None) };
+        let by_timestamp = self.snapshot.log(name).is_some_and(|log| log.is_from_mirror);
+        Ok(Some(Arc::new(ViewTable::new(view_of(log, by_timestamp)?, None))))
     }
 
     fn table_exist(&self, name: &str) -> bool {
-        self.0.table_exist(name)
+        self.logs.table_exist(name)
     }
 }
 
@@ -38,12 +45,17 @@ impl SchemaProvider for LatestSchema {
 ///
 /// The optimizer copies filters on the columns of the join to both sides. One on `_key` reaches both scans.
 /// The others stay above the aggregates, so they cannot bring back an old record.
-fn view_of(log: Arc<dyn TableProvider>) -> Result<LogicalPlan> {
+fn view_of(log: Arc<dyn TableProvider>, by_timestamp: bool) -> Result<LogicalPlan> {
     let source = provider_as_source(log);
     let records = LogicalPlanBuilder::scan("records", Arc::clone(&source), None)?.build()?;
     let columns = records.schema().columns().into_iter().map(Expr::Column);
     let time = cast(col("_timestamp"), DataType::Int64);
-    let in_partition = RANK_IN_PARTITION.call([col("_offset"), col("_value").is_not_null(), time]);
+    let id = match by_timestamp {
+        true => lit(0_u64),
+        false => when(col("_scarab_id").is_null(), lit(0_u64)).otherwise(col("_scarab_id"))?,
+    };
+    let in_partition =
+        RANK_IN_PARTITION.call([col("_offset"), col("_value").is_not_null(), time, id]);
     let in_log = RANK_IN_LOG.call([col("_last"), col("_partition")]);
     let of = |table: &str| {
         ["_partition", "_key", "_offset"].map(|name| Column::new(Some(table), name)).to_vec()

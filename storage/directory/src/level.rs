@@ -13,7 +13,7 @@
 //! | 5 | known manifests; restores that change their node; messages, timers and requests of durable actors; users, rules and quotas |
 //! | 6 | transactions; groups of the consumer protocol; `pyralog.iceberg` |
 //! | 7 | the origins of restored logs; floors of counters after a restore from archives; pages of manifests; missed recoveries; lost commits; revocations; reassigned partitions; split shards; mirrors; the schema registry; share groups |
-//! | 8 | the sources of logs; commands of more than 64 KiB |
+//! | 8 | the sources and marks of logs; commands of more than 64 KiB |
 
 use crate::command::DirectoryCommand;
 use crate::directory::Directory;
@@ -92,6 +92,10 @@ impl FeatureLevel {
     pub const LONG_COMMANDS: FeatureLevel = FeatureLevel(8);
     /// The level from which a log names the logs whose records the cluster has copied into it.
     pub const LOG_SOURCES: FeatureLevel = FeatureLevel(8);
+    /// The level from which a log can have marks.
+    pub const LOG_MARKS: FeatureLevel = FeatureLevel(8);
+    /// Nodes that support this level find the batches of an idempotency key. The level need not be raised.
+    pub const KEY_SESSIONS: FeatureLevel = FeatureLevel(8);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
@@ -102,7 +106,7 @@ impl FeatureLevel {
 
     /// The level that a log with these settings needs.
     pub fn of_settings(settings: &LogSettings) -> FeatureLevel {
-        if settings.has_sources() {
+        if settings.has_sources_or_marks() {
             FeatureLevel::LOG_SOURCES
         } else if settings.has_schema_setting() {
             FeatureLevel::SCHEMAS
@@ -144,8 +148,8 @@ impl DirectoryCommand {
     pub fn required_level(&self) -> FeatureLevel {
         match self {
             _ if self.is_long() => FeatureLevel::LONG_COMMANDS,
-            _ if self.settings().is_some_and(LogSettings::has_sources) => FeatureLevel::LOG_SOURCES,
-            DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_sources() => FeatureLevel::LOG_SOURCES,
+            _ if self.settings().is_some_and(LogSettings::has_sources_or_marks) => FeatureLevel::LOG_SOURCES,
+            DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_sources_or_marks() => FeatureLevel::LOG_SOURCES,
             _ if self.settings().is_some_and(LogSettings::has_schema_setting) => FeatureLevel::SCHEMAS,
             DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_schema_setting() => FeatureLevel::SCHEMAS,
             _ if self.settings().is_some_and(LogSettings::has_iceberg_setting) => FeatureLevel::ICEBERG,

@@ -42,8 +42,9 @@ pub use identity::{
 };
 pub use log_name::{ACTORS_LOG, AUDIT_LOG, LogName, LogNameError};
 pub use log_settings::{
-    CleanupPolicy, CleanupSettings, LOG_BATCH_BYTES_MAX, LogSettings, MIN_IN_SYNC_REPLICAS,
-    RETIRED_SCHEMA_IDS, RegistryOwner, SCHEMAS_LOG, SettingError, SettingRow, TimestampLimits,
+    CleanupPolicy, CleanupSettings, LOG_BATCH_BYTES_MAX, LogMark, LogSettings,
+    MIN_IN_SYNC_REPLICAS, RETIRED_SCHEMA_IDS, RegistryOwner, SCHEMAS_LOG, SettingError, SettingRow,
+    TimestampLimits,
 };
 pub use malformed::{Malformed, from_postcard, take_postcard};
 pub use numbers::{LeaderEpoch, Lsn, Offset};
@@ -53,9 +54,9 @@ pub use records::{
     COMPACTED_BATCH_RECORDS_MAX, IndexedBatch, RawRecord, RawRecordIter, Record, RecordHeader,
     RecordIter, RecordsError, RecordsSummary, as_mirrored, batch_from_offset, batch_max_timestamp,
     decode_raw_records, decode_records, find_record, may_have_keys, rewrite_batch,
-    validate_records, with_append_time,
+    validate_records, with_append_time, with_session,
 };
-pub use scarab::{Lane, LogicalTime, SCARAB_EPOCH_MS, ScarabId};
+pub use scarab::{Lane, LogicalTime, SCARAB_EPOCH_MS, ScarabId, append_order};
 pub use schema::{COLUMNS_MAX, ColumnKind, Schema, SchemaColumn, SchemaError};
 pub use transaction::{
     IdBlocks, Isolation, MARKER_BYTES, ProducerEpoch, TransactionId, TransactionMarker,

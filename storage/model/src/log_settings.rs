@@ -3,12 +3,13 @@
 //! compaction, `timestamps` the limits for timestamps. `ignored` lists settings of Kafka that are
 //! accepted but have no effect. `first_level` has what feature level 1 can store.
 //! `tiering` has the settings of logs whose old records are only in the bucket, and `schemas` those of the registry.
-//! `sources` names the logs that a log has records of.
+//! `sources` names the logs that a log has records of, and `marks` has other facts about its past.
 
 mod cleanup;
 mod encoding;
 mod first_level;
 mod ignored;
+mod marks;
 mod schemas;
 mod sources;
 #[cfg(test)]
@@ -17,6 +18,7 @@ mod tiering;
 mod timestamps;
 
 pub use cleanup::{CleanupPolicy, CleanupSettings};
+pub use marks::LogMark;
 pub use schemas::{RETIRED_SCHEMA_IDS, RegistryOwner, SCHEMAS_LOG};
 pub(crate) use sources::OTHER_SOURCES;
 pub use timestamps::TimestampLimits;
@@ -229,6 +231,7 @@ impl LogSettings {
         match timestamps::validate(key, value)
             .or_else(|| schemas::validate(key, value))
             .or_else(|| sources::validate(key, value))
+            .or_else(|| marks::validate(key, value))
             .or_else(|| ignored::validate(key, value))
         {
             Some(Ok(())) => Ok(()),
@@ -374,7 +377,7 @@ impl LogSettings {
         rows.extend(self.timestamp_limits().rows().map(|(key, ms)| row(key, ms.to_string())));
         let is_listed = |rows: &[SettingRow], key: &str| rows.iter().any(|row| row.key == key);
         for (key, value) in &self.given {
-            if !is_listed(&rows, key) {
+            if !is_listed(&rows, key) && key != marks::MARKS {
                 rows.push(SettingRow { settable: !is_reserved(key), ..row(key, value.clone()) });
             }
         }
@@ -388,7 +391,7 @@ impl LogSettings {
 
 /// True for a setting that only the cluster itself sets.
 fn is_reserved(key: &str) -> bool {
-    [FIRST_SHARDS, schemas::REGISTRY, sources::SOURCES].contains(&key)
+    [FIRST_SHARDS, schemas::REGISTRY, sources::SOURCES, marks::MARKS].contains(&key)
 }
 
 fn known_keys() -> String {

@@ -36,7 +36,7 @@ pub use raw::{
     COMPACTED_BATCH_BYTES_MAX, COMPACTED_BATCH_RECORDS_MAX, RawRecord, RawRecordIter,
     batch_max_timestamp, decode_raw_records,
 };
-pub use rewrite::{rewrite_batch, with_append_time};
+pub use rewrite::{rewrite_batch, with_append_time, with_session};
 pub use single::{find_record, may_have_keys};
 pub use validation::{BATCH_RECORDS_BYTES_MAX, RecordsSummary, validate_records};
 pub use values::BatchValues;

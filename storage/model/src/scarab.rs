@@ -123,6 +123,12 @@ impl ScarabId {
     }
 }
 
+/// Sorts the records of different partitions by the time of their appends. The timestamp stands in for a missing id.
+pub fn append_order(id: Option<ScarabId>, timestamp_ms: i64) -> i128 {
+    let millis = i128::from(timestamp_ms) - i128::from(SCARAB_EPOCH_MS);
+    id.map_or(millis << (SEQUENCE_BITS + LANE_BITS), |id| id.0.into())
+}
+
 impl fmt::Display for ScarabId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)

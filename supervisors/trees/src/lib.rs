@@ -22,7 +22,7 @@
 //! │  ├─ queries         worker         SQL
 //! │  ├─ actors          one_for_one    the 16 shards of keyed and durable actors
 //! │  ├─ programs        dynamic        one supervisor for each Batuta program
-//! │  ├─ internal-logs   worker         gives internal logs their replicas when the cluster grows
+//! │  ├─ default-replicas worker        gives logs their replicas when the cluster grows
 //! │  ├─ planner         worker         repairs, drains and balances the cluster
 //! │  ├─ transactions    one_for_one    ends transactions that a loss of data has left open
 //! │  ├─ doors           one_for_one

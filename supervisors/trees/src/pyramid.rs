@@ -295,7 +295,7 @@ pub(crate) fn pyramid_child(
         replication_child(&replica_links),
         durable_child(&durable),
         programs_child(&programs),
-        shen.admin().internal_logs_child(),
+        shen.admin().default_replicas_child(),
         shen.admin().planner_child(),
         transactions.child(),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),

@@ -242,7 +242,9 @@ impl Backups {
         let point = self.choose(source, target).await?;
         let logs = point.as_ref().map_or(&catalog.logs, |point| &point.logs);
         if self.directory().supported_level() < FeatureLevel::LONG_COMMANDS
-            && logs.iter().any(|log| log.settings.has_sources() || needs_long_command(source, log))
+            && logs
+                .iter()
+                .any(|log| log.settings.has_sources_or_marks() || needs_long_command(source, log))
         {
             self.shen.admin().require_level(FeatureLevel::LONG_COMMANDS, "this backup").await?;
         }

@@ -8,6 +8,11 @@ async fn no_filter_brings_back_an_old_or_deleted_record() {
     let node = Node::start().await;
     let log = node.create("people", 2, "n INTEGER").await;
     let mut batch = BatchBuilder::new();
+    // The other partition replaces the first two, whatever their timestamps are, and "c" has gone back in time.
+    for (time, key, n) in [(50, "a", 7), (50, "b", 8), (9, "c", 6), (0, "c", 5)] {
+        batch.push(time, Some(key.as_bytes()), Some(format!(r#"{{"n": {n}}}"#).as_bytes()), &[]);
+    }
+    node.append(log, 1, batch.finish().unwrap()).await;
     let records = [
         (Some("a"), Some(1)),
         (Some("b"), Some(2)),
@@ -20,11 +25,6 @@ async fn no_filter_brings_back_an_old_or_deleted_record() {
         batch.push(time, key.map(str::as_bytes), value.as_ref().map(String::as_bytes), &[]);
     }
     node.append(log, 0, batch.finish().unwrap()).await;
-    // Newer records of the other partition replace the first two, and "c" has gone back in time.
-    for (time, key, n) in [(-1, "a", 7), (0, "b", 8), (9, "c", 6), (0, "c", 5)] {
-        batch.push(time, Some(key.as_bytes()), Some(format!(r#"{{"n": {n}}}"#).as_bytes()), &[]);
-    }
-    node.append(log, 1, batch.finish().unwrap()).await;
     for (filter, expected) in [
         ("true", "4 5"),
         ("n < 4", ""),

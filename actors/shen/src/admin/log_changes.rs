@@ -78,6 +78,9 @@ impl Administration {
         }
         if let Some(total) = changes.partitions {
             self.add_partitions(log.number, total, true).await?;
+            if !changes.settings.is_empty() {
+                self.check_moved_keys(log.number, &altered.settings).await?;
+            }
             altered.partitions = total;
         }
         if let Some(copies) = changes.replication_factor {

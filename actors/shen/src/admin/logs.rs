@@ -17,8 +17,8 @@ use futures::future::BoxFuture;
 use other_pyramids::AwaitedChange;
 use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel};
 use pyralog_model::{
-    ApiError, Durability, ErrorCode, LogName, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS,
-    NodeNumber, PartitionId, Schema,
+    ApiError, Durability, ErrorCode, LogMark, LogName, LogNumber, LogSettings,
+    MIN_IN_SYNC_REPLICAS, NodeNumber, Offset, PartitionId, Schema,
 };
 use pyralog_pharaoh::CreatedObject;
 use std::sync::Arc;
@@ -60,7 +60,8 @@ impl Administration {
                 check_changeable(&self.view, &name, false)?;
             }
             self.check_name_is_free(name.as_str())?;
-            if !self.for_cluster && self.view.directory().check_not_mirrored(&name).is_err() {
+            let is_mirrored = self.view.directory().check_not_mirrored(&name).is_err();
+            if !self.for_cluster && is_mirrored {
                 let message =
                     format!("a mirror is creating the log '{name}'; see `pyralog mirror status`");
                 return Err(ApiError::new(ErrorCode::Unavailable, message));
@@ -82,7 +83,13 @@ impl Administration {
                 true => MinimumOrigin::Request,
                 false => MinimumOrigin::NodeDefault,
             };
-            let settings = self.storable_settings(settings, self.count_of(copies), origin);
+            let mut settings = self.storable_settings(settings, self.count_of(copies), origin);
+            if self.stores_marks() {
+                let has_fewer =
+                    matches!(copies, Copies::AtMost(most) if self.count_of(copies) < most);
+                settings.set_mark(LogMark::DefaultReplicas, has_fewer);
+                settings.set_mark(LogMark::Mirrored, is_mirrored);
+            }
             let schema = schema.map(|schema| self.storable_schema(schema));
             let command = create_command(name.clone(), partitions, settings, schema);
             let command = self
@@ -245,12 +252,43 @@ impl Administration {
             let new = NewPartitions { count: total - log.partitions, copies, chosen: nodes };
             let command = self.placed(command, new).await?;
             self.view.hub.directory().check(&command)?;
+            let moves_keys = self.check_moved_keys(number, &log.settings).await?;
             if validate_only {
                 return Ok(());
+            }
+            if moves_keys {
+                self.set_mark(number, LogMark::AddedPartitions, true).await?;
             }
             self.propose(command).await?;
             self.await_serving(number, total).await
         })
+    }
+
+    /// True if more partitions would separate the new records of a key from its earlier ones.
+    ///
+    /// # Errors
+    /// `partitions-invalid` if the log is compacted then. A mirror has to follow its source anyway.
+    pub(super) async fn check_moved_keys(
+        &self,
+        number: LogNumber,
+        settings: &LogSettings,
+    ) -> Result<bool, ApiError> {
+        let log = self.view.log_by_number(number)?;
+        if log.internal {
+            return Ok(false);
+        }
+        let has_records = self.view.replicas(Some(number)).await?.iter().any(|partition| {
+            partition.replicas.iter().filter_map(|replica| replica.end).max() != Some(Offset::ZERO)
+        });
+        if has_records && settings.cleanup.policy.compacts() && !self.for_cluster {
+            let message = format!(
+                "log '{}' is compacted and has records; with more partitions, new values and \
+                 tombstones would no longer replace them, so copy them to a new log instead",
+                log.name
+            );
+            return Err(ApiError::new(ErrorCode::PartitionsInvalid, message));
+        }
+        Ok(has_records)
     }
 
     /// The number of replicas of a new log whose creator does not give one.

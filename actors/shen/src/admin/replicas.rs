@@ -4,7 +4,7 @@
 //! the new ones have all of them.
 
 mod cancellation;
-mod internal_logs;
+mod default_replicas;
 
 use super::Administration;
 use super::placement::{Copies, NodeLoad, check_not_drained, undrained_pyramids};
@@ -12,7 +12,9 @@ use crate::view::LogMetadata;
 use futures::future::BoxFuture;
 use pyralog_bugs::ClusterBug;
 use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel, NodePair, PropertyChange};
-use pyralog_model::{ApiError, ErrorCode, LogNumber, NodeNumber, PartitionId, PartitionNumber};
+use pyralog_model::{
+    ApiError, ErrorCode, LogMark, LogNumber, NodeNumber, PartitionId, PartitionNumber,
+};
 use pyralog_partition::minimum_lowered_by_removal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -46,6 +48,24 @@ impl Administration {
     /// # Errors
     /// `replication-invalid` if new nodes are down, or too few nodes with copies are up.
     pub fn change_replicas(
+        &self,
+        number: LogNumber,
+        partitions: Vec<NewReplicas>,
+        validate_only: bool,
+    ) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move {
+            let may_grow =
+                self.view.log_by_number(number)?.settings.has_mark(LogMark::DefaultReplicas);
+            if may_grow && !validate_only && !partitions.is_empty() {
+                self.move_replicas(number, partitions.clone(), true).await?;
+                self.set_mark(number, LogMark::DefaultReplicas, false).await?;
+            }
+            self.move_replicas(number, partitions, validate_only).await
+        })
+    }
+
+    /// Like `change_replicas`, but the change does not count as the choice of an operator.
+    fn move_replicas(
         &self,
         number: LogNumber,
         partitions: Vec<NewReplicas>,
@@ -102,6 +122,10 @@ impl Administration {
     ) -> BoxFuture<'_, Result<(), ApiError>> {
         Box::pin(async move {
             let log = self.view.log_by_number(number)?;
+            if log.settings.has_mark(LogMark::DefaultReplicas) && !validate_only {
+                self.set_replication_factor(number, copies, true).await?;
+                self.set_mark(number, LogMark::DefaultReplicas, false).await?;
+            }
             let (up, directory) = (self.answering_pyramids().await, self.view.hub.directory());
             let known = undrained_pyramids(&directory);
             let receivers = &up & &known;

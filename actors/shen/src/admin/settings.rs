@@ -5,8 +5,8 @@ use super::logs::{MinimumOrigin, apply_on_trial};
 use futures::future::BoxFuture;
 use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel};
 use pyralog_model::{
-    ApiError, ErrorCode, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS, RegistryOwner, Schema,
-    SettingError,
+    ApiError, ErrorCode, LogMark, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS, RegistryOwner,
+    Schema, SettingError,
 };
 use std::time::Duration;
 
@@ -38,8 +38,8 @@ impl Administration {
         })
     }
 
-    /// Like `alter_settings`, but all other settings get the node's defaults. Only the durability
-    /// and the sources stay, because users cannot change them.
+    /// Like `alter_settings`, but all other settings get the node's defaults. Only the durability,
+    /// the sources and the marks stay, because users cannot change them.
     pub fn replace_settings(
         &self,
         number: LogNumber,
@@ -53,6 +53,7 @@ impl Administration {
             let mut defaults =
                 LogSettings { durability, ..self.view.settings.log_settings.clone() };
             defaults.add_sources(log.settings.sources()).map_err(invalid_setting)?;
+            log.settings.marks().for_each(|mark| defaults.set_mark(mark, true));
             self.change_settings(number, defaults, &changes, validate_only).await
         })
     }
@@ -63,6 +64,22 @@ impl Administration {
         let log = self.view.log_by_number(number)?;
         let mut settings = log.settings.clone();
         settings.set_first_shards(settings.first_shards().unwrap_or(log.partitions));
+        self.propose(DirectoryCommand::AlterLog { number, settings }).await.map(drop)
+    }
+
+    /// Adds or removes a mark, if the feature level has marks.
+    pub(super) async fn set_mark(
+        &self,
+        number: LogNumber,
+        mark: LogMark,
+        is_set: bool,
+    ) -> Result<(), ApiError> {
+        let _one_at_a_time = self.altering.lock().await;
+        let mut settings = self.view.log_by_number(number)?.settings.clone();
+        if settings.has_mark(mark) == is_set || !self.stores_marks() {
+            return Ok(());
+        }
+        settings.set_mark(mark, is_set);
         self.propose(DirectoryCommand::AlterLog { number, settings }).await.map(drop)
     }
 

@@ -7,7 +7,7 @@ use crate::view::LogMetadata;
 use bytes::Bytes;
 use futures::FutureExt;
 use pyralog_env::MonotonicTime;
-use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId, append_order};
 use pyralog_partition::{FoundRecord, KeyLookup, has_key_index};
 use std::time::Duration;
 
@@ -38,8 +38,8 @@ impl FindKey {
 }
 
 impl Records {
-    /// The committed records with a key, newest first: by offset within a partition, by their
-    /// timestamps between partitions. A record without a value marks the key as deleted.
+    /// The committed records with a key, newest first: by offset within a partition, by the time of
+    /// the append between partitions. A record without a value marks the key as deleted.
     ///
     /// # Errors
     /// `key-index-off` if the log has no key index; `timeout` if a range is not indexed yet and
@@ -57,7 +57,7 @@ impl Records {
             Some(partition) => partition..partition + 1,
         };
         let found = self.find_key_in(log, find, partitions).await?;
-        Ok(merge_newest_first(found, find.records_max))
+        Ok(merge_newest_first(found, find.records_max, log.is_from_mirror))
     }
 
     /// Like `find_key`, in partitions of this node.
@@ -95,7 +95,7 @@ impl Records {
             if is_empty && find.before.is_none() && searched.iter().any(is_compacted) {
                 continue;
             }
-            return Ok(merge_newest_first(found, find.records_max));
+            return Ok(merge_newest_first(found, find.records_max, log.is_from_mirror));
         }
     }
 
@@ -141,12 +141,19 @@ fn no_index(log: &LogMetadata) -> ApiError {
 /// Merges the records of several partitions or nodes. Those of each are sorted newest first, and
 /// stay in this order. Each list may have been cut at one of the limits, so that the merged one ends
 /// there, too: otherwise it would lack the next records of that list.
-fn merge_newest_first(found: Vec<Vec<FoundRecord>>, records_max: usize) -> Vec<FoundRecord> {
+fn merge_newest_first(
+    found: Vec<Vec<FoundRecord>>,
+    records_max: usize,
+    by_timestamp: bool,
+) -> Vec<FoundRecord> {
     let mut partitions: Vec<_> =
         found.into_iter().map(|found| found.into_iter().peekable()).collect();
     let (mut merged, mut value_bytes) = (Vec::new(), 0);
     while merged.len() < records_max && value_bytes < VALUES_BYTES_MAX {
-        let time = |found: &FoundRecord| (found.record.timestamp, found.offset);
+        let time = |found: &FoundRecord| {
+            let id = found.scarab_id.filter(|_| !by_timestamp);
+            (append_order(id, found.record.timestamp), found.offset)
+        };
         let heads = partitions.iter_mut().enumerate();
         let times = heads.filter_map(|(at, records)| Some((time(records.peek()?), at)));
         let Some((_, newest)) = times.max() else { break };
@@ -185,13 +192,13 @@ mod tests {
         let places = |merged: &[FoundRecord]| -> Vec<(u32, u64)> {
             merged.iter().map(|found| (found.partition.partition.0, found.offset.0)).collect()
         };
-        let merged = merge_newest_first(partitions.clone(), 10);
+        let merged = merge_newest_first(partitions.clone(), 10, false);
         assert_eq!(places(&merged), [(2, 4), (0, 9), (0, 3), (2, 2)]);
-        assert_eq!(places(&merge_newest_first(partitions.clone(), 1)), [(2, 4)]);
+        assert_eq!(places(&merge_newest_first(partitions.clone(), 1, false)), [(2, 4)]);
         // The list of partition 2 was cut after its first record, which is too long for more.
         let mut long = found(2, 4, 60);
         long.record.value = Some(vec![0; VALUES_BYTES_MAX].into());
-        let cut = merge_newest_first(vec![partitions[0].clone(), vec![long]], 10);
+        let cut = merge_newest_first(vec![partitions[0].clone(), vec![long]], 10, false);
         assert_eq!(places(&cut), [(2, 4)]);
     }
 }

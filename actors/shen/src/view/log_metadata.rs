@@ -2,7 +2,7 @@
 //! request looks one up.
 
 use pyralog_directory::{Directory, LogEntry};
-use pyralog_model::LogName;
+use pyralog_model::{LogMark, LogName};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::{Arc, RwLock};
@@ -13,6 +13,8 @@ pub struct LogMetadata {
     entry: LogEntry,
     /// Kafka's id of the topic.
     pub topic_id: [u8; 16],
+    /// True if a mirror has filled the log. The order of its appends then says nothing about different partitions.
+    pub is_from_mirror: bool,
 }
 
 impl Deref for LogMetadata {
@@ -27,7 +29,9 @@ impl LogMetadata {
     pub(crate) fn new(directory: &Directory, log: &LogEntry) -> LogMetadata {
         let cluster = directory.cluster().expect("a cluster is founded before its first log");
         let entry = LogEntry { internal: log.name.is_internal(), ..log.clone() };
-        LogMetadata { entry, topic_id: log.number.topic_id(cluster) }
+        let is_from_mirror = log.settings.has_mark(LogMark::Mirrored)
+            || directory.mirrors().logs.contains_key(&log.name);
+        LogMetadata { entry, topic_id: log.number.topic_id(cluster), is_from_mirror }
     }
 }
 

@@ -1,11 +1,14 @@
 //! The settings of tiered logs, under Kafka's names.
 
-use super::{CleanupPolicy, CleanupSettings, LogSettings, SettingError, parse_boolean};
+use super::{CleanupPolicy, CleanupSettings, LogMark, LogSettings, SettingError, parse_boolean};
 use crate::Durability;
 
 /// The default of `local.retention.*`, which stands for the value of `retention.*`.
 const AS_TOTAL_RETENTION: i64 = -2;
 const COPY_DISABLE: &str = "remote.log.copy.disable";
+
+/// A thousand years. A batch stores its timestamps relative to the end of this time, so it must not overflow.
+const KEPT_TOMBSTONE_MS: u64 = 1_000 * 365 * 86_400_000;
 
 impl LogSettings {
     /// True if records leave the disks when the bucket has them.
@@ -28,6 +31,10 @@ impl LogSettings {
 
     /// The cleanup of the records on the disks.
     pub fn local_cleanup(&self) -> CleanupSettings {
+        if self.cleanup.policy.compacts() && self.has_mark(LogMark::AddedPartitions) {
+            // Without its tombstone, a key would return from another partition.
+            return CleanupSettings { delete_retention_ms: KEPT_TOMBSTONE_MS, ..self.cleanup };
+        }
         if !self.is_tiered() {
             return self.cleanup;
         }

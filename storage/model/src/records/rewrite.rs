@@ -5,6 +5,7 @@
 
 use super::RawRecord;
 use super::builder::{put_varlong, varlong_bytes};
+use crate::ProducerEpoch;
 use crate::batch::{
     COMPRESSION_BITS, DELETE_HORIZON, LOG_APPEND_TIME, field, write_crc, write_length,
 };
@@ -58,6 +59,23 @@ pub fn with_append_time(header: &BatchHeader, batch: &Bytes, time: i64) -> (Batc
     bytes[field::MAX_TIMESTAMP].copy_from_slice(&time.to_be_bytes());
     let crc = write_crc(&mut bytes);
     let header = BatchHeader { attributes, max_timestamp: time, crc, ..*header };
+    (header, Bytes::from(bytes))
+}
+
+/// Returns `batch` as one of this producer session, with this sequence number for its first record.
+pub fn with_session(
+    header: &BatchHeader,
+    batch: &Bytes,
+    session: ProducerEpoch,
+    base_sequence: i32,
+) -> (BatchHeader, Bytes) {
+    let ProducerEpoch { id: producer_id, epoch: producer_epoch } = session;
+    let mut bytes = batch.to_vec();
+    bytes[field::PRODUCER_ID].copy_from_slice(&producer_id.to_be_bytes());
+    bytes[field::PRODUCER_EPOCH].copy_from_slice(&producer_epoch.to_be_bytes());
+    bytes[field::BASE_SEQUENCE].copy_from_slice(&base_sequence.to_be_bytes());
+    let crc = write_crc(&mut bytes);
+    let header = BatchHeader { producer_id, producer_epoch, base_sequence, crc, ..*header };
     (header, Bytes::from(bytes))
 }
 

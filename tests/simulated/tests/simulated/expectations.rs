@@ -1,9 +1,11 @@
 //! What clients and operators expect of a cluster that speaks Kafka's protocol.
 
+mod added_partitions;
 mod admin_requests;
 mod appends;
 mod classic_groups;
 mod consumer_groups;
+mod default_replicas;
 mod failovers;
 mod missed_moves;
 mod moves;

@@ -1,37 +1,39 @@
 //! Packs what `latest` needs of a record into one number, so that `max` finds the newest record of a key.
 //!
 //! ```text
-//!   rank in a partition    offset │ has a value │ time
-//!   rank in a log          time │ offset │ partition │ has a value
+//!   rank in a partition    offset │ has a value │ order of the append
+//!   rank in a log          order of the append │ offset │ partition │ has a value
 //! ```
 
 use super::{Builtin, NullResult, each_row, fixed};
-use datafusion::arrow::array::{AsArray, Decimal128Array, Decimal256Array, Int32Array, Int64Array};
-use datafusion::arrow::datatypes::DataType::{self, Boolean, Int32, Int64};
-use datafusion::arrow::datatypes::{Decimal128Type, Decimal256Type, Int32Type, Int64Type, i256};
+use datafusion::arrow::array::{AsArray, Decimal256Array, Int32Array, Int64Array};
+use datafusion::arrow::datatypes::DataType::{self, Boolean, Int32, Int64, UInt64};
+use datafusion::arrow::datatypes::{Decimal256Type, Int32Type, Int64Type, UInt64Type, i256};
+use pyralog_model::{ScarabId, append_order};
 use std::sync::Arc;
 
-const IN_PARTITION: DataType = DataType::Decimal128(38, 0);
-const IN_LOG: DataType = DataType::Decimal256(76, 0);
+const RANK: DataType = DataType::Decimal256(76, 0);
 const USAGE: &str = "only the views of the schema latest use this function";
 
 pub(super) const ALL: &[Builtin] =
     &[RANK_IN_PARTITION, RANK_IN_LOG, RANKED_PARTITION, RANKED_OFFSET];
 
-/// Takes the offset, whether the record has a value, and its time.
+/// Takes the offset, whether the record has a value, its timestamp, and its Scarab id or 0.
 pub(crate) const RANK_IN_PARTITION: Builtin = Builtin {
     name: "rank_in_partition",
     usage: USAGE,
     nulls: NullResult::OnlyForNull,
-    types: |given| fixed(given, &[Int64, Boolean, Int64], IN_PARTITION),
+    types: |given| fixed(given, &[Int64, Boolean, Int64, UInt64], RANK),
     compute: |arguments| {
         let [offsets, times] = [0, 2].map(|at| arguments[at].as_primitive::<Int64Type>());
         let has_value = arguments[1].as_boolean();
-        let ranks: Decimal128Array = each_row(arguments, |row| {
+        let ids = arguments[3].as_primitive::<UInt64Type>();
+        let ranks: Decimal256Array = each_row(arguments, |row| {
             let place = i128::from(offsets.value(row)) << 1 | i128::from(has_value.value(row));
-            Ok(Some(place << 64 | i128::from(times.value(row).cast_unsigned())))
+            let id = (ids.value(row) != 0).then(|| ScarabId(ids.value(row)));
+            Ok(Some(i256::from_parts(append_order(id, times.value(row)).cast_unsigned(), place)))
         })?;
-        Ok(Arc::new(ranks.with_data_type(IN_PARTITION)))
+        Ok(Arc::new(ranks.with_data_type(RANK)))
     },
 };
 
@@ -40,16 +42,17 @@ pub(crate) const RANK_IN_LOG: Builtin = Builtin {
     name: "rank_in_log",
     usage: USAGE,
     nulls: NullResult::OnlyForNull,
-    types: |given| fixed(given, &[IN_PARTITION, Int32], IN_LOG),
+    types: |given| fixed(given, &[RANK, Int32], RANK),
     compute: |arguments| {
-        let ranks = arguments[0].as_primitive::<Decimal128Type>();
+        let ranks = arguments[0].as_primitive::<Decimal256Type>();
         let partitions = arguments[1].as_primitive::<Int32Type>();
         let ranks: Decimal256Array = each_row(arguments, |row| {
-            let (place, time) = (ranks.value(row).cast_unsigned() >> 64, ranks.value(row) as i64);
+            let (order, place) = ranks.value(row).to_parts();
+            let (order, place) = (order.cast_signed(), place.cast_unsigned());
             let partition = u128::from(partitions.value(row).cast_unsigned());
-            Ok(Some(i256::from_parts(place >> 1 << 33 | partition << 1 | place & 1, time.into())))
+            Ok(Some(i256::from_parts(place >> 1 << 33 | partition << 1 | place & 1, order)))
         })?;
-        Ok(Arc::new(ranks.with_data_type(IN_LOG)))
+        Ok(Arc::new(ranks.with_data_type(RANK)))
     },
 };
 
@@ -57,7 +60,7 @@ pub(crate) const RANKED_PARTITION: Builtin = Builtin {
     name: "ranked_partition",
     usage: USAGE,
     nulls: NullResult::OnlyForNull,
-    types: |given| fixed(given, &[IN_LOG], Int32),
+    types: |given| fixed(given, &[RANK], Int32),
     compute: |arguments| {
         let ranks = arguments[0].as_primitive::<Decimal256Type>();
         Ok(Arc::<Int32Array>::new(ranks.unary(|rank| (rank.to_parts().0 >> 1) as i32)))
@@ -69,7 +72,7 @@ pub(crate) const RANKED_OFFSET: Builtin = Builtin {
     name: "ranked_offset",
     usage: USAGE,
     nulls: NullResult::ForAnyInput,
-    types: |given| fixed(given, &[IN_LOG], Int64),
+    types: |given| fixed(given, &[RANK], Int64),
     compute: |arguments| {
         let offset = |(low, _): (u128, i128)| (low & 1 == 1).then_some((low >> 33) as i64);
         let ranks = arguments[0].as_primitive::<Decimal256Type>();

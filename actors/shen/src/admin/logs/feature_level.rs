@@ -80,6 +80,14 @@ impl Administration {
         Ok(())
     }
 
+    /// True if logs can have marks. No mark raises the level, so that a cluster can return to its earlier release.
+    pub(in crate::admin) fn stores_marks(&self) -> bool {
+        let directory = self.view.hub.directory();
+        let is_new = begins_with_higher_level(&directory);
+        FeatureLevel::LOG_MARKS
+            <= if is_new { directory.supported_level() } else { directory.level() }
+    }
+
     /// While the level cannot be raised, `TIMESTAMPTZ` means `TIMESTAMP`, as in earlier releases.
     pub(super) fn storable_schema(&self, schema: Schema) -> Schema {
         let (directory, level) = (self.view.hub.directory(), FeatureLevel(2));
@@ -159,6 +167,11 @@ fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
             if entry.settings.has_sources() =>
         {
             "a log with the rules of another one"
+        }
+        DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. })
+            if entry.settings.has_sources_or_marks() =>
+        {
+            "this backup"
         }
         DirectoryCommand::Backup(_) => "the bucket",
         DirectoryCommand::Mirror(_) => "a mirror",

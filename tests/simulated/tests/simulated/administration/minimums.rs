@@ -64,7 +64,7 @@ fn internal_logs_get_three_copies_when_the_third_pyramid_joins() {
             |name| NodePlan::pyramid(folder.path(), name, &[obelisk.plan.link_port]).start();
         let first = start("pyramid-1").unwrap();
         let (http, kafka) = (first.plan.http(), first.plan.kafka());
-        run(http, &["log", "create", "in"]);
+        run(http, &["log", "create", "in", "--replication-factor=1"]);
         assert!(wait::holds(EVENTUALLY, || commit(kafka, 0) == Some(code::NONE)));
         assert_eq!(minimum(http, "__groups"), "1");
         assert!(!run(http, &["status"]).contains("warning"));

@@ -21,7 +21,8 @@ fn wait_for_nodes(log: &Log, nodes: &[&str]) {
 /// A log on pyramid-1 that takes ten seconds to copy, and two empty Pyramids.
 fn large_log() -> Log {
     let cluster = Cluster::plan().pyramids(1).start();
-    let log = cluster.log("single").create(&[]);
+    let log =
+        cluster.log("single").create_with(&[], serde_json::json!({ "replication_factor": 1 }));
     let (mut client, batch) =
         (cluster.kafka_at("pyramid-1"), batch::encode(&[record("key", "x".repeat(200_000))]));
     for _ in 0..LARGE_RECORDS {

@@ -144,7 +144,7 @@ fn actors_that_have_lost_changes_are_listed() {
 fn a_new_replica_waits_for_the_obelisks() {
     simulate(|| {
         let cluster = Cluster::plan().pyramids(1).set(ELECTION_TIMEOUT, 6_000).start();
-        let mut log = KnownLog::create(&cluster, "rides", &[]);
+        let mut log = create_with_replicas(&cluster, "rides", 1);
         log.write(20);
         cluster.add_pyramid();
         cluster.add_pyramid();

@@ -1,0 +1,85 @@
+//! Keys whose records are in several partitions, because the log has got more of them.
+
+use pyralog_simulated::*;
+use serde_json::{Value, json};
+
+const KEYS: usize = 20;
+const QUICK_COMPACTION: [(&str, &str); 4] = [
+    ("cleanup.policy", "compact"),
+    ("segment.ms", "1000"),
+    ("delete.retention.ms", "1000"),
+    ("max.compaction.lag.ms", "1000"),
+];
+
+/// Appends a record with these fields for each key.
+fn write_keys(log: &Log, mut fields: Value) {
+    let lines = (0..KEYS).map(|number| {
+        fields["key"] = json!(format!("user{number}"));
+        format!("{fields}\n")
+    });
+    let path = format!("{}/records", log.path());
+    let response = log.cluster.exchange_http("pyramid-1", "POST", &path, "", Some(lines.collect()));
+    assert_eq!(response.unwrap().status, 200);
+}
+
+/// The values of the keys that exist. Lookups and the view `latest` must agree.
+#[track_caller]
+fn values(log: &Log) -> Vec<String> {
+    let found = Vec::from_iter((0..KEYS).filter_map(|number| log.value(&format!("user{number}"))));
+    let query = format!("SELECT text(_value) FROM latest.{} WHERE _key <> 'other'", log.name);
+    assert_eq!(log.cluster.sql(&query), found);
+    found
+}
+
+#[test]
+fn the_last_append_of_a_key_wins_whatever_its_timestamp() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(2).start();
+        let log = cluster.log("orders").create(&[]);
+        write_keys(&log, json!({ "value": "old" }));
+        cluster.run(&["log", "alter", "orders", "--partitions=2"]);
+        advance(SECOND);
+        write_keys(&log, json!({ "value": "new", "timestamp": now_ms() - 60_000 }));
+        assert_eq!(values(&log), ["new"; KEYS]);
+    });
+}
+
+#[test]
+fn a_compacted_log_with_records_gets_no_more_partitions() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        let log = cluster.log("profiles").create(&QUICK_COMPACTION);
+        cluster.run(&["log", "alter", "profiles", "--partitions=2"]);
+        write_keys(&log, json!({ "value": "private" }));
+        let refusal = cluster.refused(&["log", "alter", "profiles", "--partitions=3"]);
+        assert!(refusal.contains("is compacted and has records"), "{refusal}");
+
+        let plain = cluster.log("plain").create(&[]);
+        write_keys(&plain, json!({ "value": "private" }));
+        let both = ["log", "alter", "plain", "--partitions=2", "--set=cleanup.policy=compact"];
+        assert!(cluster.refused(&both).contains("is compacted and has records"));
+        assert!(!plain.describe().to_string().contains("\"compact\""));
+    });
+}
+
+#[test]
+fn a_deleted_key_stays_deleted_if_compaction_begins_after_partitions_were_added() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        let log = cluster.log("profiles").create(&[]);
+        write_keys(&log, json!({ "value": "private" }));
+        cluster.run(&["log", "alter", "profiles", "--partitions=2"]);
+        log.alter(&QUICK_COMPACTION);
+        advance(SECOND);
+        write_keys(&log, json!({ "value": null }));
+        for _ in 0..6 {
+            for partition in 0..2 {
+                let other = json!({ "key": "other", "value": "x", "partition": partition });
+                cluster.post("/v1/logs/profiles/records", other);
+            }
+            advance(11 * SECOND);
+        }
+        assert!(cluster.metric("pyralog_compacted_records_total") > 0.0);
+        assert_eq!(values(&log), [""; 0]);
+    });
+}
