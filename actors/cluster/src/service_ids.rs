@@ -46,6 +46,8 @@ pub enum CallServiceId {
     DiscardColumnFile = 24,
     /// Takes, checks and releases the pins of a reader.
     Pins = 25,
+    /// The partitions of a Pyramid that remember a producer session: `pyralog_shen`.
+    Sessions = 40,
     /// The Iceberg tables of a Pyramid that are behind: `pyralog_query`.
     LateTables = 26,
     /// The steps of an attempt at a restore point: `pyralog_backup`.

@@ -15,6 +15,7 @@
 //! its log.
 
 mod hold;
+mod key_window;
 mod mirrored;
 mod offset_allocator;
 mod pending_append;
@@ -27,6 +28,7 @@ pub use pending_append::{AppendResponse, PendingAppend};
 use crate::services::{PartitionServices, ScarabIdSource};
 use crate::store::{CommitSlot, HighWatermark, StoreHandle};
 use bytes::Bytes;
+use key_window::KeyWindow;
 use offset_allocator::OffsetAllocator;
 use producer_sequences::{
     InFlightSessions, SequenceDecision, refusal, request_to_repeat, session_batch, session_of,
@@ -37,8 +39,8 @@ use pyralog_log::{
     PartitionGeneration, PartitionLog, ScarabIds, SequenceCheck, SessionBatch, SessionState,
 };
 use pyralog_model::{
-    ApiError, BatchHeader, ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ScarabId, TransactionId,
-    TransactionMarker, TransactionOutcome,
+    ApiError, BatchHeader, ErrorCode, HASHED_PRODUCER_ID_MIN, LeaderEpoch, Offset, ProducerEpoch,
+    ScarabId, TransactionId, TransactionMarker, TransactionOutcome,
 };
 use pyralog_ouroboros::is_epoch_gap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -91,6 +93,7 @@ pub struct PartitionAppender {
 struct AppendState {
     offsets: OffsetAllocator,
     in_flight: InFlightSessions,
+    keys: KeyWindow,
     transactions: InFlightTransactions,
     last_id: Option<ScarabId>,
     /// No append is queued while the sender exists.
@@ -132,6 +135,7 @@ impl PartitionAppender {
             state: Mutex::new(AppendState {
                 offsets,
                 in_flight: InFlightSessions::default(),
+                keys: KeyWindow::default(),
                 transactions: InFlightTransactions::default(),
                 last_id: inherited_id,
                 hold: None,
@@ -438,6 +442,9 @@ impl PartitionAppender {
         }
         if matches!(step, Some(AppendKind::AtOwnOffsets)) {
             return self.queue_at_own_offsets(&mut state, slot, std::mem::take(batches));
+        }
+        if session_batch.is_some_and(|batch| batch.session >= HASHED_PRODUCER_ID_MIN) {
+            state.keys.admit(self.store.clock().monotonic(), self.log.hashed_session_capacity())?;
         }
         let base_offset = state.offsets.next();
         let marker = match (step, session_batch) {

@@ -6,7 +6,7 @@
 //! - `follower`: reads from a replica that does not lead.
 //! - `reader`: turns batches into the records that a reader may see.
 //! - `transactions`: markers and open transactions. `hidden`: those that a query must not see.
-//! - `pins`: holds compaction back for a reader.
+//! - `pins`: holds compaction back for a reader. `sessions`: finds a producer session.
 //! - `recovered`: the steps after a partition has lost records.
 //! - `leadership`: whether this node leads a partition, and may answer a read.
 //! - `all_nodes`, `failover`: partitions of other nodes, and requests while their leaders change.
@@ -27,6 +27,7 @@ mod reader;
 mod reads;
 mod record_keys;
 mod recovered;
+mod sessions;
 mod transactions;
 mod validation;
 
@@ -41,6 +42,7 @@ pub use pins::ReaderPins;
 pub use reader::{ReaderBatch, RecordReader, VisibleRecord};
 pub use reads::ReadResponse;
 pub use recovered::{InterruptedTransaction, RecoveredPartition};
+pub use sessions::FoundSession;
 pub use transactions::PartitionTransaction;
 pub use validation::{BatchRefusal, ProducedBatches, ValidatedBatches};
 

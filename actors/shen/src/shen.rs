@@ -143,6 +143,7 @@ impl Shen {
         self.offer_backup_service();
         self.offer_hidden_batches();
         self.offer_pins();
+        self.offer_sessions();
     }
 
     /// Lets other nodes lead the partitions of this one, which is about to stop. Returns when they do,

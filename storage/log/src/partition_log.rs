@@ -291,6 +291,11 @@ impl PartitionLog {
         self.view(|view| view.sessions.may_have_expired(session))
     }
 
+    /// The number of recent batches with an idempotency key that the log is certain to remember.
+    pub fn hashed_session_capacity(&self) -> usize {
+        self.view(|view| view.sessions.hashed_capacity())
+    }
+
     /// Number of known sessions.
     pub fn session_count(&self) -> usize {
         self.view(|view| view.sessions.len())

@@ -72,6 +72,8 @@ impl SessionState {
 #[derive(Debug, Clone)]
 pub struct SessionTable {
     entries: HashMap<i64, SessionEntry>,
+    /// The number of entries whose ids are no hashes.
+    producers: usize,
     expired: ExpiredSessions,
     sessions_max: usize,
     pub(crate) transactions: TransactionTable,
@@ -134,6 +136,7 @@ impl SessionTable {
     pub(crate) fn with_max(sessions_max: usize) -> SessionTable {
         SessionTable {
             entries: HashMap::new(),
+            producers: 0,
             expired: ExpiredSessions::NONE,
             sessions_max,
             transactions: TransactionTable::default(),
@@ -143,6 +146,15 @@ impl SessionTable {
     /// Number of known sessions.
     pub fn len(&self) -> usize {
         self.entries.len()
+    }
+
+    /// A session whose id is a hash is not displaced before this many later ones have written.
+    pub(crate) fn hashed_capacity(&self) -> usize {
+        self.sessions_max - self.sessions_max / 8 - self.producers.min(self.sessions_max / 2)
+    }
+
+    fn count_producers(&mut self) {
+        self.producers = self.entries.keys().filter(|id| **id < HASHED_PRODUCER_ID_MIN).count();
     }
 
     /// True if there was never a session or a marker.
@@ -189,6 +201,7 @@ impl SessionTable {
                 let entry =
                     SessionEntry { session: ProducerSession::first(batch), idle_since: None };
                 self.entries.insert(batch.session, entry);
+                self.producers += usize::from(batch.session < HASHED_PRODUCER_ID_MIN);
                 self.enforce_limit();
             }
         }
@@ -243,6 +256,7 @@ impl SessionTable {
             }
             is_active
         });
+        self.count_producers();
         before - self.entries.len()
     }
 
@@ -260,7 +274,7 @@ impl SessionTable {
         }
         let is_open = |id| self.transactions.open.contains_key(&id);
         // Many idempotency keys must not displace a few producers, which may be idle for long.
-        let hashed = self.entries.keys().filter(|id| **id >= HASHED_PRODUCER_ID_MIN).count();
+        let hashed = self.entries.len() - self.producers;
         let is_kept =
             |id| is_open(id) || hashed > self.sessions_max / 2 && id < HASHED_PRODUCER_ID_MIN;
         let mut by_age: Vec<_> =
@@ -272,6 +286,7 @@ impl SessionTable {
                 self.expired = self.expired.merge(entry.as_expired(*id));
             }
         }
+        self.count_producers();
     }
 }
 

@@ -1,11 +1,32 @@
 //! Appends with an `Idempotency-Key`.
 //!
-//! A repeated request makes the same batches. Each batch is the only one of a producer session, whose id is a hash of the user,
-//! the key and the lines of the batch with their numbers. A partition answers a batch that it has with the earlier offsets, also
-//! after a failover. Other lines give other ids, so no record is ever dropped for its key alone.
+//! A repeated request makes the same batches. Each batch is the only one of a producer session, so a partition answers a
+//! batch that it has with the earlier offsets, also after a failover.
+//!
+//! | field of the batch | content |
+//! |---|---|
+//! | producer id | a hash of the user, the key, and the number of the request's earlier batches in the partition |
+//! | producer epoch | the number of partitions over which the first attempt has spread the records |
+//! | base sequence | a hash of all batches up to this one, so that the partition refuses another body |
+//!
+//! A request first looks for the first batches of earlier attempts in all partitions, and takes their number of partitions.
+//!
+//! Releases before feature level 8 cannot look for them. While the cluster has such a node, a batch keeps the session that
+//! the collector gives it: a hash of the user, the key and its lines, with the epoch and the sequence 0.
 
-use pyralog_model::HASHED_PRODUCER_ID_MIN;
+use super::batch_collector::FullBatch;
+use crate::error::HttpError;
+use pyralog_directory::FeatureLevel;
+use pyralog_model::{
+    ErrorCode, HASHED_PRODUCER_ID_MIN, LogNumber, PartitionId, ProducerEpoch, with_session,
+};
+use pyralog_shen::{FoundSession, Shen};
+use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
+
+/// The errors of a partition that has another batch in the same session.
+pub const CONFLICTS: [ErrorCode; 3] =
+    [ErrorCode::SequenceGap, ErrorCode::SequenceDuplicate, ErrorCode::ProducerFenced];
 
 /// The hash of a key and some lines.
 #[derive(Debug, Clone, Copy)]
@@ -29,4 +50,90 @@ impl RequestHash {
     pub fn session(self) -> i64 {
         HASHED_PRODUCER_ID_MIN | (self.0 >> 2) as i64
     }
+}
+
+/// Gives the batches of one request their sessions.
+pub struct KeyedAppend {
+    log: LogNumber,
+    key: RequestHash,
+    /// The records are placed as if the log had this many partitions.
+    pub partitions: u32,
+    /// The hash of all batches so far.
+    digest: RequestHash,
+    /// The number of batches so far, by partition.
+    batches: BTreeMap<u32, u64>,
+    /// The last sequence numbers of the first batches that earlier attempts have stored, by partition.
+    earlier: BTreeMap<u32, i32>,
+}
+
+impl KeyedAppend {
+    /// `earlier` has the states of the key's first session. Without any, `partitions` applies.
+    pub fn new(
+        log: LogNumber,
+        key: RequestHash,
+        partitions: u32,
+        earlier: &[FoundSession],
+    ) -> KeyedAppend {
+        let first_partitions = earlier.first().map(|found| found.epoch.max(1).unsigned_abs());
+        let earlier =
+            earlier.iter().map(|found| (found.partition.partition.0, found.last_sequence));
+        KeyedAppend {
+            log,
+            key,
+            partitions: first_partitions.map_or(partitions, u32::from),
+            digest: key,
+            batches: BTreeMap::new(),
+            earlier: earlier.collect(),
+        }
+    }
+
+    /// Changes the sessions of the next batches. `is_end` says that no other ones follow.
+    ///
+    /// # Errors
+    /// An earlier attempt had another body. None of these batches may be appended then.
+    pub async fn identify(
+        &mut self,
+        shen: &Shen,
+        batches: &mut [FullBatch],
+        is_end: bool,
+    ) -> Result<(), HttpError> {
+        for full in batches.iter() {
+            let lines = full.header.producer_id.to_le_bytes();
+            self.digest = self.digest.with(&full.partition.to_le_bytes()).with(&lines);
+        }
+        // With 30 bits, the sequence numbers of a batch do not wrap.
+        let sequence = (self.digest.with(&[u8::from(is_end)]).0 >> 34) as i32;
+        let epoch = i16::try_from(self.partitions).expect("a log has at most 10,000 partitions");
+        let may_be_upgraded = shen.view().directory().level() < FeatureLevel::KEY_SESSIONS;
+        for full in batches {
+            let count = self.batches.entry(full.partition).or_default();
+            let session = ProducerEpoch { id: session_of(self.key, *count), epoch };
+            *count += 1;
+            let last_sequence = sequence + full.header.record_count - 1;
+            if self.earlier.remove(&full.partition).is_some_and(|last| last != last_sequence) {
+                return Err(other_body());
+            }
+            // An attempt before the upgrade of the last node may have stored the batch as it is.
+            let (id, lines) =
+                ([PartitionId::new(self.log.0, full.partition)], full.header.producer_id);
+            if !may_be_upgraded || shen.records().find_session(&id, lines).await?.is_empty() {
+                (full.header, full.batch) =
+                    with_session(&full.header, &full.batch, session, sequence);
+            }
+        }
+        if is_end && !self.earlier.is_empty() { Err(other_body()) } else { Ok(()) }
+    }
+}
+
+/// The producer id of the batch that follows `batch` others in its partition.
+pub fn session_of(key: RequestHash, batch: u64) -> i64 {
+    key.with(&batch.to_le_bytes()).session()
+}
+
+/// The refusal of a request that differs from an earlier one with its key.
+pub fn other_body() -> HttpError {
+    HttpError::invalid(
+        "this Idempotency-Key was used for other records, or with a batch size that batch_bytes or \
+         max.message.bytes has changed since; give each append its own key",
+    )
 }

@@ -8,7 +8,7 @@
 //! error, with the number of durable records.
 
 use super::batch_collector::{BATCH_BYTES, BatchCollector, FullBatch};
-use super::idempotency::RequestHash;
+use super::idempotency::{CONFLICTS, KeyedAppend, RequestHash, other_body, session_of};
 use super::line_reader::{LineEvent, LineReader};
 use super::{NDJSON, json_line};
 use crate::actors::messages::idempotency_key;
@@ -24,6 +24,7 @@ use bytes::Bytes;
 use futures::stream::{self, StreamExt};
 use pyralog_access::QuotaKind;
 use pyralog_api::{AppendedPartition, ProduceProgress, ProduceSummary};
+use pyralog_directory::FeatureLevel;
 use pyralog_env::MonotonicTime;
 use pyralog_model::{ErrorCode, PartitionId};
 use pyralog_shen::{LogMetadata, PendingAppend};
@@ -70,32 +71,9 @@ impl ProduceQuery {
         self.batch_bytes.unwrap_or(BATCH_BYTES)
     }
 
-    /// Checks that the request makes the same batches after any change of the log. Earlier releases have
-    /// accepted a key without `partitions`, so that case returns a warning.
-    fn check_repeatable(&self, log: &LogMetadata) -> Result<Option<String>, HttpError> {
-        let bytes_max = log.settings.batch_bytes_max() as usize;
-        if !(BATCH_BYTES_MIN..=BATCH_BYTES).contains(&self.batch_bytes()) {
-            let message = format!("batch_bytes must be from {BATCH_BYTES_MIN} to {BATCH_BYTES}");
-            return Err(HttpError::invalid(message));
-        }
-        match self.partitions {
-            None => Ok(Some(format!(
-                "if the log's partitions or max.message.bytes change between two attempts, records \
-                 can be stored twice; send new appends with ?partitions={}&batch_bytes={}",
-                log.partitions,
-                bytes_max.clamp(BATCH_BYTES_MIN, BATCH_BYTES)
-            ))),
-            Some(_) if bytes_max < BATCH_BYTES_MIN => Err(HttpError::invalid(format!(
-                "max.message.bytes of this log is too low for this append; raise it to {}",
-                self.batch_bytes()
-            ))),
-            Some(_) if self.batch_bytes() > bytes_max => Err(HttpError::invalid(format!(
-                "batches of {} bytes exceed max.message.bytes of this log; raise it to repeat an \
-                 append, or send new appends with batch_bytes={bytes_max}",
-                self.batch_bytes()
-            ))),
-            Some(_) => Ok(None),
-        }
+    /// True if the request fixes its batches, so that it need not look for an earlier attempt.
+    fn fixes_batches(&self) -> bool {
+        self.partitions.is_some() && self.batch_bytes.is_some()
     }
 }
 
@@ -115,21 +93,41 @@ pub async fn produce(
     let key = idempotency_key(&headers)?.filter(|key| !key.is_empty());
     let partitions = query.partitions.map_or(log.partitions, NonZeroU32::get);
     logs::check_partition(partitions - 1, log.partitions)?;
+    if key.is_none() && query.batch_bytes.is_some() {
+        return Err(HttpError::invalid("batch_bytes needs the header Idempotency-Key"));
+    }
+    if !(BATCH_BYTES_MIN..=BATCH_BYTES).contains(&query.batch_bytes()) {
+        let message = format!("batch_bytes must be from {BATCH_BYTES_MIN} to {BATCH_BYTES}");
+        return Err(HttpError::invalid(message));
+    }
+    let key = key.map(|key| RequestHash::new(context.caller.principal(), &key));
+    let (mut keyed, mut warning) = (None, None);
+    if let Some(key) = key {
+        if context.shen.view().directory().supported_level() >= FeatureLevel::KEY_SESSIONS {
+            let mut earlier = Vec::new();
+            if log.partitions > 1 && !query.fixes_batches() {
+                let ids = Vec::from_iter(log.partition_ids());
+                earlier = context.shen.records().find_session(&ids, session_of(key, 0)).await?;
+            }
+            keyed = Some(KeyedAppend::new(log.number, key, partitions, &earlier));
+        } else if query.partitions.is_none() {
+            warning = Some(format!(
+                "until all nodes are upgraded, a repeat after a change of the log's partitions \
+                 stores records twice; send new appends with ?partitions={partitions}"
+            ));
+        }
+    }
+    let partitions = keyed.as_ref().map_or(partitions, |keyed| keyed.partitions);
     let next_partition = next_partition(&context, &log, partitions);
     let batch_bytes_max = log.settings.batch_bytes_max() as usize;
     let mut collector =
         BatchCollector::new(partitions, batch_bytes_max, query.partition, next_partition)?
             .with_timestamp_limits(log.settings.timestamp_limits());
-    let mut warning = None;
     if let Some(key) = key {
-        warning = query.check_repeatable(&log)?;
-        let hash = RequestHash::new(context.caller.principal(), &key);
-        collector = collector.with_key(hash, query.batch_bytes());
-    } else if query.batch_bytes.is_some() {
-        return Err(HttpError::invalid("batch_bytes needs the header Idempotency-Key"));
+        collector = collector.with_key(key, query.batch_bytes());
     }
     let mut producing =
-        ProduceStream::new(context, log, collector, warning, body.into_data_stream());
+        ProduceStream::new(context, log, collector, keyed, warning, body.into_data_stream());
     let first = match producing.next_response_line().await {
         Some(Ok(first)) => first,
         Some(Err(error)) => return Ok(producing.error_response(error).await),
@@ -172,6 +170,9 @@ struct ProduceStream {
     log: Arc<LogMetadata>,
     lines: LineReader,
     collector: BatchCollector,
+    keyed: Option<KeyedAppend>,
+    /// Full batches that are not submitted yet. With a key, their sessions depend on whether the body ends after them.
+    full: Vec<FullBatch>,
     warning: Option<String>,
     pending: VecDeque<PendingBatch>,
     appended: BTreeMap<u32, AppendedPartition>,
@@ -189,6 +190,7 @@ impl ProduceStream {
         context: LogContext,
         log: Arc<LogMetadata>,
         collector: BatchCollector,
+        keyed: Option<KeyedAppend>,
         warning: Option<String>,
         body: BodyDataStream,
     ) -> ProduceStream {
@@ -199,6 +201,8 @@ impl ProduceStream {
             log,
             lines,
             collector,
+            keyed,
+            full: Vec::new(),
             warning,
             pending: VecDeque::new(),
             appended: BTreeMap::new(),
@@ -222,7 +226,10 @@ impl ProduceStream {
         }
         let outcome = self.append_body().await;
         let Err(error) = outcome else { return Some(outcome) };
-        let error = logs::or_deleted(&self.context, &self.log, error);
+        let error = match CONFLICTS.contains(&error.error.code) {
+            true => other_body(),
+            false => logs::or_deleted(&self.context, &self.log, error),
+        };
         // Pending appends can still succeed. The error must count them.
         while !self.pending.is_empty() {
             let _ = self.acknowledge_oldest().await;
@@ -242,8 +249,8 @@ impl ProduceStream {
                 return Ok(json_line(&ProduceProgress { acknowledged, without_gap }));
             }
         }
-        let full = self.collector.finish_all();
-        self.append_all(full).await?;
+        self.full.extend(self.collector.finish_all());
+        self.append_full().await?;
         while !self.pending.is_empty() {
             self.acknowledge_oldest().await?;
         }
@@ -267,8 +274,10 @@ impl ProduceStream {
                 return Err(HttpError::new(ErrorCode::Timeout, "no more records came in time"));
             }
             LineEvent::TimedOut => {
-                let full = if lingers { self.collector.finish_all() } else { Vec::new() };
-                self.append_all(full).await?;
+                if lingers {
+                    self.full = self.collector.finish_all();
+                    self.append_full().await?;
+                }
                 self.acknowledge_oldest().await?;
             }
             LineEvent::Line(line) if line.trim_ascii().is_empty() => self.line_number += 1,
@@ -277,10 +286,13 @@ impl ProduceStream {
                     line = line.slice(BYTE_ORDER_MARK.len()..);
                 }
                 self.line_number += 1;
+                self.append_full().await?;
                 let now = self.context.clock.wall().0;
                 let full = self.collector.add(&line, now);
-                let full = full.map_err(|error| with_line_number(error, self.line_number))?;
-                self.append_all(full).await?;
+                self.full = full.map_err(|error| with_line_number(error, self.line_number))?;
+                if self.keyed.is_none() {
+                    self.append_full().await?;
+                }
             }
         }
         Ok(())
@@ -303,11 +315,21 @@ impl ProduceStream {
     /// records after them again loses no record.
     fn without_gap(&self) -> u64 {
         let pending = self.pending.iter().map(|pending| pending.first_record);
-        pending.chain(self.first_failed).fold(self.collector.first_growing_record(), u64::min)
+        let full = self.full.iter().map(|full| full.first_record);
+        pending
+            .chain(full)
+            .chain(self.first_failed)
+            .fold(self.collector.first_growing_record(), u64::min)
     }
 
-    async fn append_all(&mut self, full: Vec<FullBatch>) -> Result<(), HttpError> {
-        let mut batches = full.into_iter();
+    async fn append_full(&mut self) -> Result<(), HttpError> {
+        if self.full.is_empty() && !self.body_ended {
+            return Ok(());
+        }
+        if let Some(keyed) = &mut self.keyed {
+            keyed.identify(&self.context.shen, &mut self.full, self.body_ended).await?;
+        }
+        let mut batches = mem::take(&mut self.full).into_iter();
         while let Some(batch) = batches.next() {
             let first_record = batch.first_record;
             if let Err(error) = self.append(batch).await {

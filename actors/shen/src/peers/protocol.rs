@@ -78,7 +78,8 @@ pub(super) enum PeerRequest {
     },
 }
 
-const QUERY_SERVICES: [CallServiceId; 4] = [
+const RECORD_SERVICES: [CallServiceId; 5] = [
+    CallServiceId::Sessions,
     CallServiceId::Pins,
     CallServiceId::HiddenBatches,
     CallServiceId::ListColumnFiles,
@@ -86,8 +87,8 @@ const QUERY_SERVICES: [CallServiceId; 4] = [
 ];
 
 impl PeerRequest {
-    /// The partitions of a request that only reads or appends records. The calls of a query name none here,
-    /// because they follow its `Describe`.
+    /// The partitions of a request that only reads or appends records. The calls of a query or an
+    /// append name none here, because its other requests do.
     pub(super) fn partitions_of_records(&self) -> Option<Vec<PartitionId>> {
         use PeerRequest::*;
         match self {
@@ -103,7 +104,7 @@ impl PeerRequest {
             FindKey { log, partitions, .. } => {
                 Some(partitions.iter().map(|number| PartitionId::new(log.0, *number)).collect())
             }
-            Call(service) if QUERY_SERVICES.iter().any(|it| *it as u16 == *service) => {
+            Call(service) if RECORD_SERVICES.iter().any(|it| *it as u16 == *service) => {
                 Some(Vec::new())
             }
             DeleteRecords { .. } | Http { .. } | DescribeCopies(_) | Call(_) => None,

@@ -143,7 +143,8 @@ impl ProducerSession {
         self.stored = (self.stored + u64::from(batch.records)).min(most);
     }
 
-    pub(crate) fn last_sequence(&self) -> i32 {
+    /// The sequence number of the last record.
+    pub fn last_sequence(&self) -> i32 {
         self.next_sequence().wrapping_sub(1) & i32::MAX
     }
 

@@ -148,6 +148,7 @@ pub(crate) fn decode(bytes: &[u8], at: &SnapshotIdentity) -> Option<SessionTable
         last = id;
         table.entries.insert(id, SessionEntry { session, idle_since: None });
     }
+    table.count_producers();
     if version == VERSION_WITH_TRANSACTIONS {
         table.transactions = codec::decode(std::mem::take(&mut body))?;
     }

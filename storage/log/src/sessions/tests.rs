@@ -275,6 +275,22 @@ fn the_longest_idle_sessions_expire_when_there_are_too_many() {
 }
 
 #[test]
+fn the_table_keeps_as_many_hashed_sessions_as_its_capacity() {
+    for (producers, capacity) in [(0, 14), (3, 11), (12, 6)] {
+        let mut table = SessionTable::with_max(16);
+        (0..producers).for_each(|id| table.apply(&batch(id, 0, 0, 1)));
+        assert_eq!(table.hashed_capacity(), capacity);
+        let ids = Vec::from_iter((0..40).map(|number| HASHED_PRODUCER_ID_MIN + number));
+        for (count, id) in (1..).zip(&ids) {
+            table
+                .apply(&SessionBatch { base_offset: Offset(1_000 + count), ..batch(*id, 0, 0, 1) });
+            let mut recent = ids[..count as usize].iter().rev().take(capacity);
+            assert!(recent.all(|id| table.state(*id) != SessionState::Unknown), "{producers}");
+        }
+    }
+}
+
+#[test]
 fn batches_without_a_session_have_no_session_batch() {
     let header = FrameHeader {
         kind: crate::FrameKind::Append,

@@ -1,9 +1,11 @@
 //! Appends over HTTP with an idempotency key.
 
 use pyralog_simulated::*;
+use pyralog_tests::binary::RunningCommand;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::time::Duration;
 
 /// Appends to `orders`, with a pause after each part of the body. Returns the last line of the response.
 fn append(cluster: &Cluster, node: &str, key: &str, query: &str, parts: &[&[String]]) -> Value {
@@ -56,7 +58,7 @@ fn a_key_stores_each_record_once() {
         let misplaced = "count(*) FILTER (WHERE text(_value)::INT / 3 <> _offset)";
         let counts = format!("SELECT count(*), count(DISTINCT _value), {misplaced} FROM orders");
         assert_eq!(cluster.sql(&counts), ["20000,20000,0"]);
-        for (key, number) in [("b", 0), ("c", 0), ("c", 1), ("c", 1)] {
+        for (key, number) in [("b", 0), ("c", 0), ("d", 1), ("d", 1)] {
             assert_eq!(send(&running[0], key, &[&lines[number..=number]])["records"], 1);
         }
         assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["20003"]);
@@ -80,7 +82,6 @@ fn a_changed_limit_repeats_no_record() {
         let query = "partitions=3&batch_bytes=10000";
         let mut lines = vec![line("x".repeat(100)); 1_000];
         lines.push(line("x".repeat(20_000)));
-        assert_says(&send("a", "partitions=3", &[])["error"]["message"], "batch_bytes=10000");
         assert!(send("a", query, &lines)["acknowledged"].number() > 0);
         log.alter(&[("max.message.bytes", "1000000")]);
         let whole = send("a", query, &lines);
@@ -89,9 +90,106 @@ fn a_changed_limit_repeats_no_record() {
         assert_eq!(fields, ["partitions", "records"]);
         assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["1001"]);
         assert_says(&send("b", "batch_bytes=0", &[])["error"]["message"], "must be from");
-        assert_says(&send("b", "", &lines)["warning"], "?partitions=3");
-        log.alter(&[("max.message.bytes", "500")]);
-        assert_says(&send("c", "", &lines)["warning"], "batch_bytes=1000");
-        assert_says(&send("d", query, &[])["error"]["message"], "raise it to 10000");
+        assert_eq!(send("b", "", &lines)["records"], 1_001);
+        log.alter(&[("max.message.bytes", "5000")]);
+        assert_says(&send("b", "", &lines)["error"]["message"], "max.message.bytes has changed");
+        assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["2002"]);
+    });
+}
+
+fn keyed_line(number: usize) -> String {
+    format!("{}\n", json!({ "key": number.to_string(), "value": "v" }))
+}
+
+#[test]
+fn a_key_alone_outlasts_added_partitions_and_a_failover() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        let log = cluster.log("orders").create_with(&[], json!({ "partitions": 2 }));
+        let bodies = [
+            ("plain", Vec::from_iter((0..20).map(line))),
+            ("keyed", Vec::from_iter((0..20).map(keyed_line))),
+            ("single", vec![keyed_line(3)]),
+        ];
+        let send_all = || {
+            let node = &cluster.running()[0];
+            Vec::from_iter(
+                bodies.iter().map(|(key, body)| append(&cluster, node, key, "", &[body])),
+            )
+        };
+        let first = send_all();
+        cluster.run(&["log", "alter", "orders", "--partitions=5"]);
+        log.wait_in_sync();
+        let leader = log.leader();
+        cluster.stop(&leader);
+        assert_eq!(send_all(), first);
+        assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["41"]);
+    });
+}
+
+#[test]
+fn a_key_with_another_body_is_refused() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(2).start();
+        cluster.log("orders").create_with(&[], json!({ "partitions": 4 }));
+        let send =
+            |key, query, lines: &[String]| append(&cluster, "pyramid-1", key, query, &[lines]);
+        let assert_refused = |key, query, lines: &[String]| {
+            let response = send(key, query, lines);
+            assert_eq!(response["error"]["code"], "request-invalid", "{response}");
+            assert_says(&response["error"]["message"], "Idempotency-Key");
+        };
+        let keyed = Vec::from_iter((0..8).map(keyed_line));
+        assert_eq!(send("a", "", &keyed[..1])["records"], 1);
+        keyed[1..].chunks(1).for_each(|other| assert_refused("a", "", other));
+        assert_refused("a", "", &keyed);
+        assert_refused("a", "", &[]);
+
+        // The first body ends with a full batch.
+        let lines = Vec::from_iter((0..1_001).map(line));
+        let query = "partition=0&partitions=4&batch_bytes=262144";
+        assert_eq!(send("b", query, &lines[..1_000])["records"], 1_000);
+        assert_refused("b", query, &lines);
+        assert_refused("b", query, &lines[..999]);
+        assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["1001"]);
+    });
+}
+
+#[test]
+fn a_repeat_across_an_upgrade_stores_no_record_twice() {
+    simulate(|| {
+        let cluster = Cluster::plan().set("feature_level_max", 7).start();
+        cluster.log("orders").create_with(&[], json!({ "partitions": 2 }));
+        let lines = Vec::from_iter((0..20).map(line));
+        let send = |key, lines: &[String]| append(&cluster, "pyramid-1", key, "", &[lines]);
+        let first = send("a", &lines);
+        assert_says(&first["warning"], "?partitions=2");
+        cluster.set("feature_level_max", 8);
+        cluster.restart();
+        assert_eq!(send("a", &lines)["partitions"], first["partitions"]);
+        assert_eq!(send("b", &lines)["records"], 20);
+        assert_eq!(send("b", &lines[1..])["error"]["code"], "request-invalid");
+        assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["40"]);
+    });
+}
+
+#[test]
+fn produce_repeats_an_append_whose_response_is_lost() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        cluster.log("orders").create_with(&[], json!({ "partitions": 2 }));
+        let folder = cluster.data_dir("pyramid-1");
+        disks().set_sync_delay(&folder, SECOND);
+        let input = String::from_iter((0..20).map(|number| format!("{number}\n")));
+        let command = cluster.command(&["produce", "orders"]);
+        let producing = RunningCommand::start(command, input.as_bytes());
+        advance(500 * MILLISECOND);
+        cluster.kill("pyramid-1");
+        disks().set_sync_delay(&folder, Duration::ZERO);
+        cluster.start("pyramid-1");
+        let ended = producing.finish();
+        assert_eq!(ended.code, 0, "{ended:?}");
+        let counts = "SELECT count(*), count(DISTINCT _value) FROM orders GROUP BY _partition";
+        assert_eq!(cluster.sql(counts), ["10,10"; 2]);
     });
 }

@@ -1,0 +1,86 @@
+//! Asks the leaders of partitions whether a producer session has written to them.
+
+use super::Records;
+use super::all_nodes::PartitionHost;
+use crate::shen::Shen;
+use futures::future::try_join_all;
+use pyralog_cluster::{CallServiceId, NodeRequest};
+use pyralog_log::SessionState;
+use pyralog_model::{ApiError, NodeNumber, PartitionId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The state of a producer session in a partition.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct FoundSession {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The last epoch that has written.
+    pub epoch: i16,
+    /// The sequence number of the last record.
+    pub last_sequence: i32,
+}
+
+#[derive(Serialize, Deserialize)]
+struct FindSession {
+    partitions: Vec<PartitionId>,
+    session: i64,
+}
+
+impl NodeRequest for FindSession {
+    const SERVICE: CallServiceId = CallServiceId::Sessions;
+    type Response = Result<Vec<FoundSession>, ApiError>;
+}
+
+impl Records {
+    /// The state of a session in those of the partitions that remember it.
+    ///
+    /// # Errors
+    /// A partition is not available, or its node does not support feature level 8.
+    pub async fn find_session(
+        &self,
+        partitions: &[PartitionId],
+        session: i64,
+    ) -> Result<Vec<FoundSession>, ApiError> {
+        self.repeat_during_failover(partitions, || self.find_session_once(partitions, session))
+            .await
+    }
+
+    async fn find_session_once(
+        &self,
+        partitions: &[PartitionId],
+        session: i64,
+    ) -> Result<Vec<FoundSession>, ApiError> {
+        let (mut found, began) = (Vec::new(), self.read_start());
+        let mut remote: BTreeMap<NodeNumber, Vec<PartitionId>> = BTreeMap::new();
+        for &partition in partitions {
+            match self.host(partition)? {
+                PartitionHost::Peer(node) => remote.entry(node).or_default().push(partition),
+                PartitionHost::Here(_) => {
+                    let served = self.confirmed(partition, began).await?;
+                    if let (SessionState::Known(known), _) = served.log.session(session) {
+                        let (epoch, last_sequence) = (known.epoch(), known.last_sequence());
+                        found.push(FoundSession { partition, epoch, last_sequence });
+                    }
+                }
+            }
+        }
+        let calls = remote.into_iter().map(|(node, partitions)| async move {
+            let first = partitions[0];
+            self.while_leader(first, node, self.view.ask(node, FindSession { partitions, session }))
+                .await?
+        });
+        found.extend(try_join_all(calls).await?.into_iter().flatten());
+        Ok(found)
+    }
+}
+
+impl Shen {
+    pub(crate) fn offer_sessions(&self) {
+        let records = self.for_own_partitions().records().clone();
+        self.answer(move |FindSession { partitions, session }| {
+            let records = records.clone();
+            async move { records.find_session_once(&partitions, session).await }
+        });
+    }
+}
