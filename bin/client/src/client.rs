@@ -105,6 +105,11 @@ impl ApiClient {
         ApiClient { idempotency_key, ..self }
     }
 
+    /// Moves the first server to the end of the list.
+    pub fn prefer_next_server(&mut self) {
+        self.servers.rotate_left(1);
+    }
+
     /// The same client without a time limit for responses. The caller must have its own.
     pub fn without_timeout(&self) -> ApiClient {
         ApiClient { response_timeout: Duration::MAX, ..self.clone() }

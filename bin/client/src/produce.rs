@@ -44,6 +44,7 @@ use pyralog_model::Schema;
 use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_text::output;
 use record::PeekedSource;
+use std::time::Duration;
 
 /// Maximum length of a line that the server accepts.
 pub fn line_bytes_max() -> usize {
@@ -75,8 +76,12 @@ async fn produce(arguments: &ProduceArguments) -> Result<UploadResult, Failure> 
     // Opening the records may block until input is available.
     let records = blocking(|| records(arguments, input, &progress))?;
     let records = prepare(arguments, &client, records).await?;
-    let target =
-        UploadTarget { client: &client, log: &arguments.log, partition: arguments.partition };
+    let target = UploadTarget {
+        client: &client,
+        log: &arguments.log,
+        partition: arguments.partition,
+        retry_for: Duration::from_millis(arguments.retry_for),
+    };
     let outcome = upload(target, records, skip_options(arguments), progress.clone()).await;
     progress.clear();
     outcome

@@ -12,8 +12,8 @@ pub struct ChunkStart {
     pub rows: u64,
 }
 
-/// The chunks that may not be durable yet. Their number is bounded, since the server limits the
-/// number of unacknowledged records.
+/// The chunks that may not be durable yet. Their number is bounded, since one request
+/// is sent at a time.
 #[derive(Debug, Default)]
 pub struct AcknowledgedRows {
     chunks: VecDeque<ChunkStart>,
@@ -40,13 +40,6 @@ impl AcknowledgedRows {
         self.row_before(self.durable)
     }
 
-    /// Approximate number of records that were sent but not acknowledged. If the connection is
-    /// lost, each of them may have been appended or not.
-    pub fn unacknowledged_records(&self) -> u64 {
-        let sent = self.chunks.back().map_or(0, |start| start.records);
-        sent.saturating_sub(self.durable)
-    }
-
     /// Number of rows before the record with index `records`.
     fn row_before(&self, records: u64) -> u64 {
         let start = self.chunks.iter().rev().find(|start| start.records <= records);
@@ -54,12 +47,13 @@ impl AcknowledgedRows {
     }
 
     /// Replaces the line number in a message of the server by the row number of the input.
-    pub fn with_input_row(&self, message: &str, noun: &str) -> String {
+    /// `before` is the number of records in earlier requests.
+    pub fn with_input_row(&self, message: &str, before: u64, noun: &str) -> String {
         let parts = message.strip_prefix("line ").and_then(|rest| rest.split_once(": "));
         let line = parts.and_then(|(line, reason)| Some((line.parse::<u64>().ok()?, reason)));
         match line {
             Some((line, reason)) => {
-                format!("{noun} {}: {reason}", self.row_before(line.saturating_sub(1)) + 1)
+                format!("{noun} {}: {reason}", self.row_before(before + line.saturating_sub(1)) + 1)
             }
             None => message.to_owned(),
         }
@@ -81,7 +75,6 @@ mod tests {
         for (durable, rows) in [(0, 100), (49, 149), (50, 150), (80, 180), (90, 200), (95, 205)] {
             progress.acknowledge(durable);
             assert_eq!(progress.acknowledged_rows(), rows, "{durable}");
-            assert_eq!(progress.unacknowledged_records(), 90_u64.saturating_sub(durable));
         }
         assert_eq!(progress.chunks.len(), 1);
         // The number never decreases.
@@ -94,10 +87,10 @@ mod tests {
         let mut progress = AcknowledgedRows::default();
         progress.add_chunk(ChunkStart { records: 0, rows: 7 });
         assert_eq!(
-            progress.with_input_row("line 3: too large: 5 bytes", "row"),
+            progress.with_input_row("line 1: too large: 5 bytes", 2, "row"),
             "row 10: too large: 5 bytes"
         );
-        assert_eq!(progress.with_input_row("line up: no", "row"), "line up: no");
-        assert_eq!(progress.with_input_row("there is no log 'x'", "row"), "there is no log 'x'");
+        assert_eq!(progress.with_input_row("line up: no", 0, "row"), "line up: no");
+        assert_eq!(progress.with_input_row("there is no log 'x'", 0, "row"), "there is no log 'x'");
     }
 }

@@ -1,10 +1,13 @@
 //! Arguments of `pyralog produce`.
 
 use super::spelling::Spelling;
-use crate::flags::{OutputFlag, ServerFlags};
+use crate::flags::{OutputFlag, ServerFlags, parse_duration_ms};
 use clap::Args;
 use encoding_rs::Encoding;
 use std::path::{Path, PathBuf};
+
+/// A partition remembers an idempotency key for two minutes, and the last attempt must arrive within them.
+const RETRY_MS_MAX: u64 = 100_000;
 
 #[derive(Debug, Args)]
 pub struct ProduceArguments {
@@ -80,6 +83,9 @@ pub struct ProduceArguments {
     /// Partition for all records [default: by key, or round-robin without a key]
     #[arg(long, value_name = "N")]
     pub partition: Option<u32>,
+    /// Repeat a failed append for this long, at most 100s; a repeat stores no record twice
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_retry_ms)]
+    pub retry_for: u64,
     /// Print no progress and no result; warnings go to standard error
     #[arg(long)]
     pub quiet: bool,
@@ -147,6 +153,12 @@ fn parse_key_separator(text: &str) -> Result<String, String> {
         "tab" | "\\t" => Ok("\t".into()),
         _ => Ok(text.to_owned()),
     }
+}
+
+fn parse_retry_ms(text: &str) -> Result<u64, String> {
+    let millis = if matches!(text, "0" | "0s") { Ok(0) } else { parse_duration_ms(text) };
+    let millis = millis.ok().filter(|millis| *millis <= RETRY_MS_MAX);
+    millis.ok_or_else(|| "expected 0s to 100s; a later repeat could store records twice".to_owned())
 }
 
 fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {

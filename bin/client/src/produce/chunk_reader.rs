@@ -1,4 +1,4 @@
-//! Reads records and queues them as chunks of the request body.
+//! Reads records and queues them as chunks of request bodies.
 //!
 //! This code runs on a blocking thread, since standard input can only be read by blocking. The
 //! queue is bounded, and therefore memory usage is too.
@@ -16,13 +16,28 @@ use std::mem;
 
 /// Approximate size of a chunk.
 const CHUNK_BYTES: usize = 64 * 1024;
-pub const CHUNKS_QUEUED_MAX: usize = 16;
+pub const CHUNKS_QUEUED_MAX: usize = 32;
 
 pub struct BodyChunk {
     /// Complete lines.
     pub bytes: Bytes,
     /// Position of the chunk in the input.
     pub start: ChunkStart,
+}
+
+/// Spreads the records without a key over the partitions, also across requests.
+#[derive(Debug, Clone, Copy)]
+pub struct RoundRobin {
+    pub next: u32,
+    pub partitions: u32,
+}
+
+impl RoundRobin {
+    fn take(&mut self) -> u32 {
+        let partition = self.next;
+        self.next = (partition + 1) % self.partitions;
+        partition
+    }
 }
 
 /// Which rows to skip.
@@ -53,6 +68,7 @@ pub struct ChunkReader {
     progress: UploadProgress,
     totals: ReadTotals,
     sent: u64,
+    round_robin: Option<RoundRobin>,
 }
 
 impl ChunkReader {
@@ -62,8 +78,17 @@ impl ChunkReader {
         skip: SkipOptions,
         sender: mpsc::Sender<BodyChunk>,
         progress: UploadProgress,
+        round_robin: Option<RoundRobin>,
     ) -> ChunkReader {
-        ChunkReader { records, skip, sender, progress, totals: ReadTotals::default(), sent: 0 }
+        ChunkReader {
+            records,
+            skip,
+            sender,
+            progress,
+            totals: ReadTotals::default(),
+            sent: 0,
+            round_robin,
+        }
     }
 
     /// Reads until the end or the first error. Rows before an error are sent. Stops without an
@@ -102,7 +127,8 @@ impl ChunkReader {
                 start.rows = self.totals.rows;
             }
             let before = bytes.len();
-            record.write_json_line(bytes);
+            let round_robin = self.round_robin.as_mut().filter(|_| record.key().is_none());
+            record.write_json_line(round_robin.map(RoundRobin::take), bytes);
             if bytes.len() - before > line_bytes_max {
                 // Send the records before this one, but none after it. The server would reject it
                 // too, but only after receiving all of it.
@@ -193,7 +219,7 @@ mod tests {
         let records = CsvRecords::open(input, CsvOptions::default(), 10_000).unwrap();
         let (sender, chunks) = mpsc::channel(1);
         let chunk_reader =
-            ChunkReader::new(Box::new(records), skip, sender, UploadProgress::hidden());
+            ChunkReader::new(Box::new(records), skip, sender, UploadProgress::hidden(), None);
         let reading = tokio::task::spawn_blocking(move || chunk_reader.run());
         let text =
             |chunk: BodyChunk| (chunk.start, String::from_utf8(chunk.bytes.to_vec()).unwrap());

@@ -4,6 +4,7 @@ use super::input_warnings::InputWarnings;
 use pyralog_api::JsonBytes;
 use pyralog_model::{ErrorCode, Schema};
 use pyralog_text::failure::Failure;
+use std::io::Write;
 
 /// An inferred schema, with messages about columns that became `TEXT`.
 pub struct InferredSchema {
@@ -171,8 +172,12 @@ impl InputRecord {
         self.has_key.then_some(&self.key)
     }
 
-    pub fn write_json_line(&self, body: &mut Vec<u8>) {
+    /// Without `partition`, the server chooses one.
+    pub fn write_json_line(&self, partition: Option<u32>, body: &mut Vec<u8>) {
         body.push(b'{');
+        if let Some(partition) = partition {
+            write!(body, "\"partition\":{partition},").expect("a vector takes every text");
+        }
         if let Some(key) = self.key() {
             body.extend_from_slice(b"\"key\":");
             write_text(key, body);
@@ -211,7 +216,7 @@ mod tests {
             }
             record.value.extend_from_slice(value);
             let mut body = Vec::new();
-            record.write_json_line(&mut body);
+            record.write_json_line(None, &mut body);
             assert_eq!(body.iter().filter(|byte| **byte == b'\n').count(), 1);
             let read: ProduceRecord = serde_json::from_slice(&body).unwrap();
             assert_eq!(read.key.map(|key| key.into_bytes().unwrap()).as_deref(), key);

@@ -1,23 +1,34 @@
 //! Sends records to the server and processes its acknowledgements.
+//!
+//! Each request has the chunks that are ready, and an idempotency key of its own. So it can be repeated at any server.
 
 use super::acknowledged_rows::AcknowledgedRows;
-use super::chunk_reader::{BodyChunk, CHUNKS_QUEUED_MAX, ChunkReader, ReadTotals, SkipOptions};
+use super::chunk_reader::{
+    BodyChunk, CHUNKS_QUEUED_MAX, ChunkReader, ReadTotals, RoundRobin, SkipOptions,
+};
 use super::progress::UploadProgress;
 use super::record::RecordSource;
+use super::target_log::existing_log;
 use crate::client::{ApiClient, Resource};
+use bytes::Bytes;
 use futures::StreamExt;
 use futures::channel::mpsc;
-use http_body_util::{BodyExt, StreamBody};
+use http_body_util::{BodyExt, Full};
 use hyper::Method;
-use hyper::body::Frame;
 use indicatif::HumanCount;
-use pyralog_api::{ErrorBody, ProduceProgress, ProduceSummary};
-use pyralog_env::{Clock, RealClock};
+use pyralog_api::{ErrorBody, LogDescription, ProduceProgress, ProduceSummary};
+use pyralog_env::{Clock, Entropy, RealClock, RealEntropy};
+use pyralog_model::ErrorCode;
 use pyralog_text::failure::{Failure, FailureStatus};
+use pyralog_text::output;
 use serde::Deserialize;
-use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+
+/// The pause before a request is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The bounds of the parameter `batch_bytes`.
+const BATCH_BYTES_MIN: u32 = 1_000;
+const BATCH_BYTES_MAX: u32 = 256 * 1024;
 
 #[derive(Deserialize)]
 #[serde(untagged)]
@@ -39,11 +50,13 @@ pub struct UploadTarget<'a> {
     pub log: &'a str,
     /// Partition for all records. `None` selects it by key, or round-robin without a key.
     pub partition: Option<u32>,
+    /// A failed request is repeated until this time has passed since its first attempt.
+    pub retry_for: Duration,
 }
 
 pub struct UploadResult {
     pub totals: ReadTotals,
-    /// Final response of the server.
+    /// The sum of the server's final responses.
     pub response: ProduceSummary,
     /// Time until the last acknowledgement.
     pub elapsed: Duration,
@@ -62,12 +75,32 @@ pub async fn upload(
     let clock = RealClock::new();
     let started = clock.monotonic();
     let noun = records.record_noun();
+    let log = match existing_log(target.client, target.log).await {
+        // The append names the right that the user lacks, if any.
+        Err(failure) if failure.code == Some(ErrorCode::Forbidden) => None,
+        found => Some(found?),
+    };
+    let is_spread = |log: &&LogDescription| target.partition.is_none() && log.partitions.len() > 1;
+    let round_robin = log.as_ref().filter(is_spread).map(round_robin);
     let (sender, receiver) = mpsc::channel(CHUNKS_QUEUED_MAX);
-    let reader = ChunkReader::new(records, skip, sender, progress.clone());
+    let reader = ChunkReader::new(records, skip, sender, progress.clone(), round_robin);
     let reading = tokio::task::spawn_blocking(move || reader.run());
-    let upload = Upload { target, progress, noun, rows: Arc::default() };
-    // Report an error of the server first, since it also stops the reader.
-    let response = upload.send(receiver).await?;
+    let mut upload = Upload {
+        client: target.client.clone(),
+        path: append_path(&target, log.as_ref()),
+        retry_for: target.retry_for,
+        progress,
+        noun,
+        rows: AcknowledgedRows::default(),
+        acknowledged: 0,
+        total: ProduceSummary::default(),
+    };
+    let mut requests = receiver.ready_chunks(CHUNKS_QUEUED_MAX);
+    while let Some(chunks) = requests.next().await {
+        // Report an error of the server first, since it also stops the reader.
+        upload.append(chunks).await?;
+    }
+    let response = upload.total;
     let (totals, outcome) = reading.await.map_err(Failure::failed)?;
     outcome.map_err(|failure| {
         let appended = records_text(response.records);
@@ -86,56 +119,85 @@ pub async fn upload(
     Ok(UploadResult { totals, response, elapsed: clock.monotonic().since(started), noun })
 }
 
-struct Upload<'a> {
-    target: UploadTarget<'a>,
-    progress: UploadProgress,
-    noun: &'static str,
-    rows: Arc<Mutex<AcknowledgedRows>>,
+/// Continues where earlier records in turn would have ended, but begins with a partition that has a leader.
+fn round_robin(log: &LogDescription) -> RoundRobin {
+    let count = log.partitions.len();
+    let records: u64 = log.partitions.iter().filter_map(|partition| partition.high).sum();
+    let first = (records % count as u64) as usize;
+    let mut in_turn = log.partitions.iter().cycle().skip(first).take(count);
+    let served = in_turn.find(|partition| partition.high.is_some());
+    RoundRobin { next: served.map_or(0, |served| served.partition), partitions: count as u32 }
 }
 
-impl Upload<'_> {
-    async fn send(&self, chunks: mpsc::Receiver<BodyChunk>) -> Result<ProduceSummary, Failure> {
-        match self.append(chunks).await {
-            Err(failure) => Err(self
-                .target
-                .client
-                .with_suggestion(Resource::Log, self.target.log, failure)
-                .await),
-            done => done,
+/// The parameters fix the batches, so that a request needs only the partitions that get its records.
+fn append_path(target: &UploadTarget<'_>, log: Option<&LogDescription>) -> String {
+    let fixed = log.map(|log| {
+        let limit = log.settings.iter().find(|row| row.key == "max.message.bytes");
+        let limit = limit.and_then(|row| row.value.parse().ok()).unwrap_or(BATCH_BYTES_MAX);
+        let batch_bytes = limit.clamp(BATCH_BYTES_MIN, BATCH_BYTES_MAX);
+        format!("partitions={}&batch_bytes={batch_bytes}", log.partitions.len())
+    });
+    let partition = target.partition.map(|partition| format!("partition={partition}"));
+    let query = Vec::from_iter(fixed.into_iter().chain(partition)).join("&");
+    format!("{}/records?{query}", Resource::Log.path(target.log))
+}
+
+struct Upload {
+    client: ApiClient,
+    path: String,
+    retry_for: Duration,
+    progress: UploadProgress,
+    noun: &'static str,
+    rows: AcknowledgedRows,
+    /// The number of records that are known to be durable.
+    acknowledged: u64,
+    /// The sum of the requests that have succeeded.
+    total: ProduceSummary,
+}
+
+impl Upload {
+    /// Sends the chunks in one request, and repeats it after failures that may pass.
+    async fn append(&mut self, chunks: Vec<BodyChunk>) -> Result<(), Failure> {
+        chunks.iter().for_each(|chunk| self.rows.add_chunk(chunk.start));
+        let body =
+            Bytes::from(Vec::from_iter(chunks.into_iter().map(|chunk| chunk.bytes)).concat());
+        let key = format!("{:032x}", RealEntropy.next_u128());
+        self.client = self.client.clone().with_idempotency_key(Some(key));
+        let clock = RealClock::new();
+        let (started, mut is_repeat) = (clock.monotonic(), false);
+        loop {
+            let failure = match self.attempt(body.clone()).await {
+                Ok(summary) => {
+                    self.add(summary);
+                    return Ok(());
+                }
+                Err(failure) => failure,
+            };
+            let may_pass = failure.status == FailureStatus::Retryable;
+            if !may_pass || clock.monotonic().since(started) >= self.retry_for {
+                return Err(self.with_progress(failure, may_pass || is_repeat));
+            }
+            if !is_repeat {
+                output::print_note(&format!("{}; trying again", failure.message()));
+            }
+            is_repeat = true;
+            self.client.prefer_next_server();
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
-    async fn append(&self, chunks: mpsc::Receiver<BodyChunk>) -> Result<ProduceSummary, Failure> {
-        let rows = Arc::clone(&self.rows);
-        let body = StreamBody::new(chunks.map(move |BodyChunk { bytes, start }| {
-            rows.lock().unwrap_or_else(PoisonError::into_inner).add_chunk(start);
-            Ok::<_, Infallible>(Frame::data(bytes))
-        }));
-        let UploadTarget { client, log, partition } = &self.target;
-        let query =
-            partition.map(|partition| format!("?partition={partition}")).unwrap_or_default();
-        let path = format!("{}/records{query}", Resource::Log.path(log));
-        let mut safe = 0;
-        let lines = client.stream(Method::POST, &path, body.boxed_unsync()).await;
-        let mut lines = lines.map_err(|failure| self.with_progress(failure, safe))?;
-        while let Some(line) =
-            lines.next_line().await.map_err(|failure| self.with_progress(failure, safe))?
-        {
+    async fn attempt(&mut self, body: Bytes) -> Result<ProduceSummary, Failure> {
+        let body = Full::new(body).boxed_unsync();
+        let mut lines = self.client.stream(Method::POST, &self.path, body).await?;
+        while let Some(line) = lines.next_line().await? {
             match serde_json::from_slice(&line) {
                 Ok(ProduceResponseLine::Progress(progress)) => {
-                    safe = progress.acknowledged;
-                    self.rows().acknowledge(progress.without_gap);
-                    self.progress.set_acknowledged(safe);
+                    self.acknowledge(progress.acknowledged, progress.without_gap);
                 }
                 Ok(ProduceResponseLine::Done(response)) => return Ok(response),
                 Ok(ProduceResponseLine::Failed { error, acknowledged, without_gap }) => {
-                    self.rows().acknowledge(without_gap);
-                    let message = self.rows().with_input_row(&error.message, self.noun);
-                    let were = was_or_were(acknowledged);
-                    let records = records_text(acknowledged);
-                    let safe = format!("{records} {were} acknowledged before that");
-                    let failure = Failure::from_server(&error.code, &message);
-                    return Err(failure.help(format!("{safe}; {}", self.resume_hint())));
+                    self.acknowledge(acknowledged, without_gap);
+                    return Err(Failure::from_server(&error.code, &error.message));
                 }
                 Err(error) => {
                     return Err(Failure::failed(format!(
@@ -144,41 +206,51 @@ impl Upload<'_> {
                 }
             }
         }
-        Err(self.with_progress(
-            Failure::new(FailureStatus::Retryable, "the server's response was interrupted"),
-            safe,
-        ))
+        Err(Failure::new(FailureStatus::Retryable, "the server's response was interrupted"))
     }
 
-    /// Adds to a failure which records were acknowledged. If the server returned an error code,
-    /// this is certain. After a broken connection it is not.
-    fn with_progress(&self, failure: Failure, safe: u64) -> Failure {
-        if failure.code.is_some() {
-            return failure.map_message(|message| self.rows().with_input_row(message, self.noun));
-        }
-        if failure.status != FailureStatus::Retryable || failure.has_help() {
-            return failure;
-        }
-        let (records, were) = (records_text(safe), was_or_were(safe));
-        let known = format!("at least {records} {were} acknowledged; the rest is unknown");
-        let doubt = records_text(self.rows().unacknowledged_records());
-        failure.help(format!(
-            "{known}; {}, but some of about {doubt} that were not acknowledged may already be in \
-             the log and would then be duplicated",
-            self.resume_hint()
-        ))
+    /// Both numbers count the records of the current request.
+    fn acknowledge(&mut self, records: u64, without_gap: u64) {
+        self.acknowledged = self.acknowledged.max(self.total.records + records);
+        self.rows.acknowledge(self.total.records + without_gap);
+        self.progress.set_acknowledged(self.acknowledged);
     }
 
-    /// Explains how to resume.
-    fn resume_hint(&self) -> String {
-        match self.rows().acknowledged_rows() {
+    fn add(&mut self, summary: ProduceSummary) {
+        self.acknowledge(summary.records, summary.records);
+        self.total.records += summary.records;
+        let all = &mut self.total.partitions;
+        for new in summary.partitions {
+            match all.binary_search_by_key(&new.partition, |known| known.partition) {
+                Ok(at) => {
+                    all[at].last_offset = new.last_offset;
+                    all[at].records += new.records;
+                }
+                Err(at) => all.insert(at, new),
+            }
+        }
+    }
+
+    /// Adds to a failure which records were acknowledged, and how to resume.
+    fn with_progress(&self, failure: Failure, is_in_doubt: bool) -> Failure {
+        let failure = failure.map_message(|message| {
+            self.rows.with_input_row(message, self.total.records, self.noun)
+        });
+        let (records, were) = (records_text(self.acknowledged), was_or_were(self.acknowledged));
+        let resume = match self.rows.acknowledged_rows() {
             0 => "send the same input again".to_owned(),
             rows => format!("send the same input with `--skip-rows {rows}` to resume"),
+        };
+        if is_in_doubt {
+            failure.help(format!(
+                "at least {records} {were} acknowledged; the rest is unknown; {resume}, but some \
+                 of the next records may already be in the log and would then be duplicated"
+            ))
+        } else if self.acknowledged > 0 {
+            failure.help(format!("{records} {were} acknowledged before that; {resume}"))
+        } else {
+            failure
         }
-    }
-
-    fn rows(&self) -> std::sync::MutexGuard<'_, AcknowledgedRows> {
-        self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

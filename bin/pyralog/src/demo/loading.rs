@@ -12,6 +12,7 @@ use pyralog_model::{Schema, SchemaError};
 use pyralog_text::failure::{Failure, FailureStatus};
 use serde::de::IgnoredAny;
 use std::fmt::Write;
+use std::time::Duration;
 
 /// Loads the tables. It can be used again after a failure.
 #[derive(Default)]
@@ -77,7 +78,8 @@ async fn upload_table(
     let unpacked = input.decode(&progress)?;
     let mut csv = CsvRecords::open(unpacked, form, line_bytes_max()).map_err(Failure::from)?;
     csv.use_schema(schema);
-    let target = UploadTarget { client, log: table.name, partition: None };
+    let target =
+        UploadTarget { client, log: table.name, partition: None, retry_for: Duration::ZERO };
     let result = upload(target, Box::new(csv), SkipOptions::default(), progress.clone()).await;
     progress.clear();
     Ok(result?.response.records)

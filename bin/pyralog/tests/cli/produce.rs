@@ -176,7 +176,7 @@ fn an_interrupted_import_can_be_resumed() {
     node.run_ok(&["log", "create", "rows", "--partitions", "3"]);
     let text: String = (0..400_000).map(|row| format!("{row},{}\n", row % 97)).collect();
     let file = write(&node, "rows.csv", format!("id,k\n{text}").as_bytes());
-    let produce = ["produce", "rows", "--csv", &file, "--key", "k"];
+    let produce = ["produce", "rows", "--csv", &file, "--key", "k", "--retry-for=0s"];
     let mut child = pyralog(&node.with_server(&produce))
         .stderr(Stdio::piped())
         .stdout(Stdio::null())

@@ -9,7 +9,7 @@ use std::process::{Child, Stdio};
 /// Starts `produce`, which has ten acknowledged records and waits for more input.
 fn producing(node: &TestNode) -> Child {
     node.run_ok(&["log", "create", "flights"]);
-    let mut command = pyralog(&node.with_server(&["produce", "flights"]));
+    let mut command = pyralog(&node.with_server(&["produce", "flights", "--retry-for=0s"]));
     let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.as_mut().unwrap().write_all("on time\n".repeat(10).as_bytes()).unwrap();
     poll("the records to be there", || {
@@ -41,20 +41,22 @@ fn ends(mut child: Child, code: i32, parts: &[&str]) {
 #[test]
 fn a_clean_shutdown_ends_streams_with_a_reason() {
     let mut node = TestNode::dev(&[]);
-    let (produce, consume) = (producing(&node), consuming(&node));
+    let (mut produce, consume) = (producing(&node), consuming(&node));
     node.signal(Signal::TERM);
-    let stopping = ["the node is stopping", "(unavailable)"];
-    ends(consume, 4, &stopping);
-    ends(produce, 4, &[&stopping[..], &["10 records were acknowledged before that"]].concat());
+    ends(consume, 4, &["the node is stopping", "(unavailable)"]);
     assert!(node.wait().success(), "{}", node.errors());
+    produce.stdin.as_mut().unwrap().write_all(b"too late\n").unwrap();
+    ends(produce, 4, &["at least 10 records were acknowledged", "--skip-rows 10"]);
 }
 
 #[test]
 fn after_a_crash_unacknowledged_records_are_unknown() {
     let mut node = TestNode::dev(&[]);
-    let produce = producing(&node);
+    let mut produce = producing(&node);
     node.signal(Signal::KILL);
     node.wait();
+    // The command may have ended already, if the response was lost.
+    let _ = produce.stdin.as_mut().unwrap().write_all(b"too late\n");
     ends(produce, 4, &["at least ", " acknowledged; the rest is unknown"]);
 }
 
@@ -63,10 +65,9 @@ fn deleting_a_log_ends_its_streams() {
     let node = TestNode::dev(&[]);
     let (mut produce, consume) = (producing(&node), consuming(&node));
     node.run_ok(&["log", "delete", "flights"]);
-    let deleted = "log 'flights' was deleted";
-    ends(consume, 3, &[deleted]);
+    ends(consume, 3, &["log 'flights' was deleted"]);
     produce.stdin.as_mut().unwrap().write_all(b"too late\n").unwrap();
-    ends(produce, 3, &[deleted, "10 records were acknowledged before that"]);
+    ends(produce, 3, &["there is no log 'flights'", "10 records were acknowledged before that"]);
 }
 
 #[test]
