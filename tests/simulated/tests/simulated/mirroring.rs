@@ -8,6 +8,7 @@ mod following;
 mod moving;
 mod refusals;
 mod restores;
+mod standby;
 mod stops;
 
 use pyralog_simulated::{Cluster, record};

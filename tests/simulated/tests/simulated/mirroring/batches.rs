@@ -4,6 +4,7 @@ use super::consume_lines;
 use super::mirror::Mirror;
 use super::scripted_broker::{APPEND_TIME, Batch, Partition, ScriptedBroker, TIME_MS, ZSTD, lines};
 use pyralog_simulated::{eventually, simulate};
+use serde_json::json;
 
 #[test]
 fn only_committed_records_arrive() {
@@ -34,7 +35,7 @@ fn only_committed_records_arrive() {
         new.mirror("create --groups=");
         let mut expected = lines([7, 8, 9, 12, 13, 15, 31, 37], "v");
         expected.push(format!("42 {} k42 v42", *TIME_MS));
-        new.wait_for_end("orders/0", 43);
+        new.wait_for("orders/0", json!({ "end_offset": 43, "lag": 2 }));
         assert_eq!(consume_lines(&new, "orders", 0), expected);
         assert_eq!(new.sql("SELECT count(*), max(_offset) FROM orders"), ["9,42"]);
         assert_eq!(new.run(&["get", "orders", "k37"]).trim(), "v37");

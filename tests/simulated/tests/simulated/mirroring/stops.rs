@@ -173,3 +173,36 @@ fn an_empty_partition_notices_a_gap() {
         new.wait_for_stop("orders/0", "mirror-gap", "0 to 49");
     });
 }
+
+#[test]
+fn a_consent_also_covers_a_partition_that_has_not_stopped_again_yet() {
+    simulate(|| {
+        let broker = ScriptedBroker::start([("orders", Partition::default())]);
+        let new = Mirror::start(broker.address);
+        new.mirror("create --groups=");
+        new.wait_for_end("orders/0", 0);
+        broker.script().topic("orders").start = 50;
+        new.wait_for_stop("orders/0", "mirror-gap", "0 to 49");
+        let silence = broker.script();
+        new.mirror("resume");
+        advance(SECOND);
+        new.mirror("resume --accept-data-loss");
+        drop(silence);
+        new.wait_for_end("orders/0", 50);
+
+        // A restart forgets the stop.
+        broker.script().topic("orders").start = 60;
+        new.wait_for_stop("orders/0", "mirror-gap", "50 to 59");
+        new.mirror("pause");
+        new.restart();
+        new.wait_for("orders/0", json!({ "state": "paused" }));
+        new.mirror("resume --accept-data-loss");
+        new.wait_for_end("orders/0", 60);
+
+        // A partition that is current does not keep the consent.
+        new.mirror("resume --accept-data-loss");
+        advance(SECOND);
+        broker.script().topic("orders").start = 70;
+        new.wait_for_stop("orders/0", "mirror-gap", "60 to 69");
+    });
+}

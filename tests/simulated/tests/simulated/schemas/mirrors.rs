@@ -1,10 +1,11 @@
 //! A mirror compares the registry of its source with its own.
 
 use super::registry::{
-    FIELDS_QUERY, Registry, SCHEMAS_LOG, assert_refused, delete_registry, framed, store,
+    FIELDS_QUERY, Registry, SCHEMAS_LOG, assert_refused, delete_registry, framed, schema, store,
+    versions,
 };
 use pyralog_simulated::*;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fs;
 
 const CREATE: &[&str] = &["mirror", "create", "old"];
@@ -15,6 +16,16 @@ fn start_source() -> Cluster {
     let id = source.register("orders-value", "a");
     source.log("orders").create(&[]);
     source.produce("orders", [framed(id, 1)]);
+    source
+}
+
+/// A cluster without a registry. The values of its log `orders` have these ids.
+fn start_source_with_ids(ids: &[i64]) -> Cluster {
+    let source = Cluster::plan().start();
+    source.log("orders").create(&[]);
+    for id in ids {
+        source.produce("orders", [framed(*id, 1)]);
+    }
     source
 }
 
@@ -39,6 +50,96 @@ fn wait_for_end(target: &Cluster, log: &str, end: i64) {
 fn wait_for_problem(target: &Cluster, part: &str) {
     let problems = || target.get("/v1/mirrors/old")["problems"].to_string();
     eventually(part, problems, |text| text.contains(part));
+}
+
+/// The partition `orders/0` must stop at a value with this id, and keep this end.
+#[track_caller]
+fn wait_for_stop(target: &Cluster, id: i64, end: i64) {
+    let orders = || {
+        let status = target.get("/v1/mirrors/old");
+        status["partitions"].items().iter().find(|partition| partition["log"] == "orders").cloned()
+    };
+    let has_stopped = |found: &Option<Value>| found.iter().any(|one| one["state"] == "stopped");
+    let stopped = eventually("the stop", orders, has_stopped).unwrap();
+    assert_eq!(stopped["error_code"], "schemas-differ");
+    assert_eq!(stopped["end_offset"], end);
+    assert!(stopped["error"].text().contains(&format!("schema {id},")), "{stopped}");
+}
+
+#[test]
+fn no_new_schema_gets_an_id_of_a_registry_that_is_not_copied() {
+    simulate(|| {
+        let (low, high) = (1, 250_000_000);
+        let old = start_source_with_ids(&[low, high]);
+        let new = start_target(&old);
+        new.run(CREATE);
+        wait_for_end(&new, "orders", 2);
+        new.run(&["mirror", "promote", "old"]);
+        new.run(&["mirror", "delete", "old"]);
+        let own = new.register("refunds-value", "b");
+        assert_eq!(new.sql(FIELDS_QUERY), [",,", ",,"]);
+        assert!(own > high, "{own}");
+    });
+}
+
+#[test]
+fn two_first_schemas_after_the_start_of_a_mirror_get_different_ids() {
+    simulate(|| {
+        let old = start_source_with_ids(&[]);
+        let new = start_target(&old);
+        new.run(CREATE);
+        wait_for_end(&new, "orders", 0);
+        let (own, theirs) = (new.register("refunds-value", "b"), old.register("orders-value", "a"));
+        old.produce("orders", [framed(theirs, 1)]);
+        wait_for_end(&new, "orders", 1);
+        assert_eq!(new.sql(FIELDS_QUERY), [",,"]);
+        assert_ne!(own, theirs);
+    });
+}
+
+#[test]
+fn a_value_whose_id_has_a_schema_here_stops_its_partition() {
+    simulate(|| {
+        let old = start_source_with_ids(&[7]);
+        let new = start_target(&old);
+        let own = new.register("refunds-value", "b");
+        new.run(CREATE);
+        wait_for_end(&new, "orders", 1);
+
+        // An import says that the id means the same schema as at the source.
+        new.registry("PUT", "/mode/orders-value", json!({ "mode": "IMPORT" })).ok();
+        let import = json!({ "schema": schema("a"), "id": 8 });
+        new.registry("POST", &versions("orders-value"), import).ok();
+        old.produce("orders", [framed(8, 2)]);
+        wait_for_end(&new, "orders", 2);
+
+        old.produce("orders", [framed(own, 3)]);
+        wait_for_stop(&new, own, 2);
+        assert_eq!(new.sql(FIELDS_QUERY), [",,", "2,,"]);
+        new.run(&["mirror", "resume", "old", "--accept-other-schemas"]);
+        wait_for_end(&new, "orders", 3);
+    });
+}
+
+#[test]
+fn a_later_registry_of_the_source_is_copied_or_compared() {
+    simulate(|| {
+        let old = start_source_with_ids(&[]);
+        let [empty, taken] = [(); 2].map(|()| start_target(&old));
+        let [same, other] = ["a", "b"].map(|field| taken.register("orders-value", field));
+        for target in [&empty, &taken] {
+            target.run(CREATE);
+            wait_for_end(target, "orders", 0);
+        }
+        assert_eq!(old.register("orders-value", "a"), same);
+        old.produce("orders", [framed(same, 1)]);
+        wait_for_end(&taken, "orders", 1);
+        assert_eq!(old.register("orders-value", "c"), other);
+        old.produce("orders", [framed(other, 2)]);
+        wait_for_stop(&taken, other, 1);
+        wait_for_end(&empty, SCHEMAS_LOG, 2);
+        assert_eq!(empty.sql(FIELDS_QUERY), ["1,,", ",,2"]);
+    });
 }
 
 #[test]

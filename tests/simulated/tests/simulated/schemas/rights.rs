@@ -106,3 +106,35 @@ fn a_value_is_decoded_only_with_a_schema_that_its_reader_may_read() {
         assert_eq!([ask(of_log), ask(&of_constant)], [r#"[["secret"]]"#; 2]);
     });
 }
+
+#[test]
+fn a_column_shows_only_schemas_that_its_reader_may_read() {
+    simulate(|| {
+        let plan = Cluster::plan().secure().pyramids(2).set("query_distribution_records", 1);
+        let admin = plan.set("cores", 2).set("column_files_delay", "1s").start();
+        let [first, second] = ["a", "secret"].map(|field| admin.register("salaries-value", field));
+        // The later version of the other subject would give its default to this schema.
+        assert_eq!(admin.register("shared", "a"), first);
+        let intern = admin.add_user("intern", "--consume --log * --subject shared");
+        admin.grant("intern", "--deny --operation all --log salaries");
+        let clerk = admin.add_user("clerk", "--consume --log *");
+        for (log, id) in [("guessed", second), ("resolved", first)] {
+            let options = json!({ "replication_factor": 1, "schema": "secret INT" });
+            admin.log(log).create_with(&[], options);
+            admin.produce(log, vec![framed(id, 0); 4_100]);
+            let ask_both_nodes = |user: &Cluster| {
+                let query = json!({ "query": format!("SELECT max(secret) FROM {log}") });
+                ["pyramid-1", "pyramid-2"].map(|node| {
+                    let response = user.request_at(node, "POST", "/v1/sql", query.clone());
+                    let code = response.error_code().map(str::to_owned);
+                    code.unwrap_or_else(|| response.all()[1]["rows"].to_string())
+                })
+            };
+            assert_eq!(ask_both_nodes(&intern), ["forbidden"; 2], "{log}");
+            let files = format!("SELECT end_offset FROM sys.column_files WHERE log = '{log}'");
+            eventually("the column file", || admin.sql(&files), |ends| *ends == ["4100"]);
+            assert_eq!(ask_both_nodes(&intern), ["forbidden"; 2], "{log}");
+            assert_eq!(ask_both_nodes(&clerk), ["[[0]]"; 2], "{log}");
+        }
+    });
+}
