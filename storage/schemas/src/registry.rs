@@ -126,11 +126,13 @@ impl SchemaRegistry {
         self.used.as_ref().map(|used| lock(used).clone()).unwrap_or_default()
     }
 
-    /// True if the values could give other rows now. A schema that is lost since then does not count.
+    /// True if the values could give other rows now, or need a schema that this handle may not use. A schema that is
+    /// lost since then does not count.
     pub fn outdates(&self, used: &UsedSchemas) -> bool {
         used.id_count.is_some_and(|count| count < self.state().by_id.len())
-            || used.digests.iter().any(|(id, digest)| {
-                matches!(self.find(SchemaPointer::Id(*id)), Ok(Ok(found)) if found.digest != *digest)
+            || used.digests.iter().any(|(id, digest)| match self.find(SchemaPointer::Id(*id)) {
+                Ok(found) => found.is_ok_and(|found| found.digest != *digest),
+                Err(error) => error.code == ErrorCode::Forbidden,
             })
     }
 
@@ -192,7 +194,7 @@ impl SchemaRegistry {
         let found = match (id.filter(|id| state.by_id.contains_key(id)), last_read) {
             (Some(id), _) if !self.may_use(&state, id) => {
                 let message = format!(
-                    "decoding a value needs the right to read a subject that has its schema {pointer}; `pyralog grant --subject` adds a rule"
+                    "decoding a value needs the right to read the subject of its schema {pointer}; `pyralog grant --subject` adds a rule"
                 );
                 return Err(ApiError::new(ErrorCode::Forbidden, message));
             }
@@ -218,7 +220,10 @@ impl SchemaRegistry {
     fn may_use(&self, state: &RegistryState, id: i32) -> bool {
         self.rights.as_ref().is_none_or(|SubjectRights(may_read)| {
             let schemas = state.candidates(id, self.log.as_deref());
-            schemas.into_iter().all(|schema| state.is_readable(schema, &**may_read))
+            schemas.into_iter().all(|schema| {
+                let shown = self.log.as_ref().and_then(|log| state.subject_shown_by(schema, log));
+                shown.map_or_else(|| state.is_readable(schema, &**may_read), &**may_read)
+            })
         })
     }
 

@@ -85,13 +85,26 @@ impl RegistryState {
         self.uses_of(schema).map(|(subject, _)| &**subject).find(|subject| *subject == wanted)
     }
 
+    /// The subject whose other versions give a schema their defaults and names.
+    fn subject_of_versions(&self, schema: usize, log: &LogColumns) -> &str {
+        self.subject_of(schema, log).unwrap_or(&self.schemas[schema].subject)
+    }
+
+    /// The subject with other schemas that the columns of a log would show in the values of this one.
+    pub(crate) fn subject_shown_by(&self, schema: usize, log: &LogColumns) -> Option<&str> {
+        let subject = self.subject_of_versions(schema, log);
+        let mut versions = self.entries(subject, VersionStatus::Purged);
+        (!log.columns.is_empty() && versions.any(|(_, entry)| entry.schema != schema))
+            .then_some(subject)
+    }
+
     /// The valid versions after a schema, from the oldest on.
     fn later_versions(
         &self,
         schema: usize,
         log: &LogColumns,
     ) -> impl Iterator<Item = WriterSchema> + use<'_> {
-        let subject = self.subject_of(schema, log).unwrap_or(&self.schemas[schema].subject);
+        let subject = self.subject_of_versions(schema, log);
         let later = self
             .entries(subject, VersionStatus::Purged)
             .map(|(_, entry)| entry)
@@ -112,7 +125,7 @@ impl RegistryState {
         schema: usize,
         log: &LogColumns,
     ) -> impl Iterator<Item = WriterSchema> + use<'_> {
-        let subject = self.subject_of(schema, log).unwrap_or(&self.schemas[schema].subject);
+        let subject = self.subject_of_versions(schema, log);
         let versions = self.entries(subject, VersionStatus::Purged).rev();
         versions
             .map(|(_, entry)| entry.schema)

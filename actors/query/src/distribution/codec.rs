@@ -17,6 +17,7 @@ use datafusion_proto::bytes::{
 use datafusion_proto::physical_plan::{PhysicalExtensionCodec, PhysicalProtoConverterExtension};
 use pyralog_access::{Caller, StoredCaller};
 use pyralog_cluster::NodeMessage;
+use pyralog_columns::SchemaRegistry;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -29,8 +30,9 @@ struct PortableStage {
 #[derive(Debug)]
 pub(super) struct StageCodec {
     engine: Arc<EngineContext>,
-    /// The rights of this caller limit the schemas that functions use.
+    /// The rights of this caller limit the schemas that scans and functions use.
     caller: StoredCaller,
+    registry: SchemaRegistry,
     /// It has the functions that all nodes have: none of programs or of a PostgreSQL session.
     context: Arc<TaskContext>,
     function_memory: Arc<FunctionMemory>,
@@ -44,8 +46,9 @@ impl StageCodec {
         warnings: &QueryWarnings,
     ) -> Result<StageCodec> {
         let (context, function_memory) = engine.new_task_context(caller, memory, warnings)?;
+        let registry = engine.schemas_for(caller);
         let (engine, caller) = (Arc::clone(engine), caller.to_stored());
-        Ok(StageCodec { engine, caller, context, function_memory })
+        Ok(StageCodec { engine, caller, registry, context, function_memory })
     }
 
     /// The plan in a result of `encode`, and the context in which it runs.
@@ -101,6 +104,7 @@ impl PhysicalExtensionCodec for StageCodec {
         Ok(Arc::new(PartitionScanExec::from_portable(
             decode_message(bytes)?,
             &self.engine,
+            self.registry.clone(),
             context,
             self,
         )?))

@@ -54,7 +54,9 @@ impl EngineContext {
         spill_files: Option<Arc<DiskManager>>,
         purpose: TypePurpose,
     ) -> Result<QuerySession> {
-        let snapshot = Arc::new(QuerySnapshot::new(&self.sources, caller.clone()));
+        let mut snapshot = QuerySnapshot::new(&self.sources, caller.clone());
+        snapshot.registry = self.schemas_for(caller);
+        let snapshot = Arc::new(snapshot);
         let (system, counters) = (Arc::clone(&self.sources.system), Arc::clone(&self.counters));
         let catalog = Arc::new(QueryCatalog::new(
             Arc::clone(&snapshot),
@@ -109,8 +111,8 @@ impl EngineContext {
         Ok((session.task_ctx(), function_memory))
     }
 
-    /// The schemas with which functions decode their arguments.
-    fn schemas_for(&self, caller: &Caller) -> SchemaRegistry {
+    /// The schemas with which scans and functions decode values.
+    pub(crate) fn schemas_for(&self, caller: &Caller) -> SchemaRegistry {
         let caller = caller.clone();
         self.sources
             .shen

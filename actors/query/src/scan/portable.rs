@@ -13,7 +13,7 @@ use datafusion_proto::physical_plan::from_proto::parse_physical_expr;
 use datafusion_proto::physical_plan::to_proto::serialize_physical_expr;
 use prost::Message;
 use pyralog_bugs::ClusterBug;
-use pyralog_columns::{has_text_views, table_schema, with_text_views};
+use pyralog_columns::{SchemaRegistry, has_text_views, table_schema, with_text_views};
 use pyralog_model::{Isolation, LogNumber, NodeNumber, Schema};
 use pyralog_shen::HiddenBatches;
 use serde::{Deserialize, Serialize};
@@ -68,6 +68,7 @@ impl PartitionScanExec {
     pub(crate) fn from_portable(
         scan: PortableScan,
         engine: &EngineContext,
+        registry: SchemaRegistry,
         context: &TaskContext,
         codec: &dyn PhysicalExtensionCodec,
     ) -> Result<PartitionScanExec> {
@@ -108,7 +109,7 @@ impl PartitionScanExec {
             } else {
                 scan.hidden
             },
-            registry: sources.shen.schemas().known(),
+            registry,
             files: files.map(|source| Arc::new(FileSource { filter, ..source })),
             nodes: scan.nodes,
             counters: Arc::clone(&engine.counters),

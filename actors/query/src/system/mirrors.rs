@@ -22,7 +22,7 @@ pub static MIRRORS: SystemTableDefinition = SystemTableDefinition {
         ("state", Text, "current, copying, checking, promoting, paused, waiting or stopped"),
         ("end_offset", Number, "the end of its records"),
         ("source_start", Number, "the last known start of the source's partition"),
-        ("source_end", Number, "the last known end of the source's committed records"),
+        ("source_end", Number, "the last known end of the source, with its open transactions"),
         (
             "lag",
             Number,
