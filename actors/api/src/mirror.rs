@@ -142,7 +142,7 @@ pub struct MirroredPartition {
     pub end_offset: Option<u64>,
     /// The last known start of the source's partition.
     pub source_start: Option<u64>,
-    /// The last known end of the source's committed records.
+    /// The last known end of the source's partition. It includes open transactions.
     pub source_end: Option<u64>,
     /// The offsets that remain to be copied. `None` unless the source has just answered.
     pub lag: Option<u64>,
@@ -175,12 +175,15 @@ pub struct MirroredGroup {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ResumeMirrorRequest {
-    /// Limits the two other fields to these logs. `*` stands for any text.
+    /// Limits the next two fields to these logs. `*` stands for any text.
     pub logs: Vec<String>,
     /// Stopped partitions go on without the records that the source has removed.
     pub accept_data_loss: bool,
     /// Deletes the logs, and copies their topics again.
     pub from_scratch: bool,
+    /// From now on, the whole mirror goes on although the ids of schemas may mean other schemas in this cluster.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub accept_other_schemas: bool,
 }
 
 /// The body of `POST /v1/mirrors/{name}/promote`.

@@ -48,6 +48,9 @@ pub async fn resume(
     let operation = match request {
         ResumeMirrorRequest { from_scratch: true, .. } => "resume-mirror-from-scratch",
         ResumeMirrorRequest { accept_data_loss: true, .. } => "resume-mirror-with-loss",
+        ResumeMirrorRequest { accept_other_schemas: true, .. } => {
+            "resume-mirror-with-other-schemas"
+        }
         _ => "resume-mirror",
     };
     Ok(Json(audited(&context, operation, &name, &request.logs)?.resume(&name, request).await?))

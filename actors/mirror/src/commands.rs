@@ -6,7 +6,9 @@ use crate::orders::MirrorOrder;
 use crate::patterns::{is_selected, matches};
 use crate::schemas::check_may_replace;
 use pyralog_api::{MirrorStatus, ResumeMirrorRequest};
-use pyralog_directory::{MirrorCommand, MirrorStage, MirrorState, MirroredLog, MirroredLogChange};
+use pyralog_directory::{
+    FeatureLevel, MirrorCommand, MirrorStage, MirrorState, MirroredLog, MirroredLogChange,
+};
 use pyralog_model::{ApiError, ErrorCode, SCHEMAS_LOG};
 
 impl Mirrors {
@@ -37,6 +39,14 @@ impl Mirrors {
     ) -> Result<MirrorStatus, ApiError> {
         let mirror = self.mirror(name)?;
         mirror.check_selection(&request.logs)?;
+        if request.accept_other_schemas && !mirror.accepts_other_schemas() {
+            let admin = self.node.shen.admin();
+            admin
+                .require_level(FeatureLevel(8), "--accept-other-schemas for a running mirror")
+                .await?;
+            admin.change_mirror(MirrorCommand::AcceptOtherSchemas(name.to_owned())).await?;
+            admin.wait_until_pyramids_follow().await;
+        }
         if request.from_scratch {
             mirror.delete_logs(&request.logs, request.accept_data_loss).await?;
         }
@@ -125,7 +135,7 @@ impl Mirror {
         let metadata = self.metadata(std::time::Duration::ZERO).await?;
         logs.iter().try_for_each(|(name, _)| metadata.topic(name.as_str()).map(drop))?;
         let has_schemas = logs.iter().any(|(name, _)| name.as_str() == SCHEMAS_LOG);
-        if has_schemas && !accepts_loss && !self.entry.accepts_other_schemas {
+        if has_schemas && !accepts_loss && !self.accepts_other_schemas() {
             check_may_replace(&self.node.shen, &self.source, &metadata).await?;
         }
         for (name, mirrored) in logs {

@@ -1,8 +1,9 @@
 //! The actor that copies the partitions which this node leads from one broker of the source.
 //!
-//! A round asks the questions of all machines, in at most three requests. The append of a partition runs during its
-//! next fetch. A partition whose append is slow is left out, so it delays no other one.
+//! A round asks the questions of all machines, in at most three requests, and then for the read rules of the fetched topics.
+//! The append of a partition runs during its next fetch. A partition whose append is slow is left out, so it delays no other one.
 
+mod read_rules;
 mod rounds;
 
 use crate::local_tail::read_tail;
@@ -39,6 +40,8 @@ pub(crate) struct Fetcher {
     address: String,
     routes: watch::Receiver<Arc<Routes>>,
     connection: Option<BrokerConnection>,
+    /// False once the broker of this connection has shown that it is of another kind.
+    may_be_pyralog: bool,
     copies: BTreeMap<PartitionId, RunningCopy>,
     /// Partitions whose last attempt has failed, with the time of the next one.
     retries: BTreeMap<PartitionId, Instant>,
@@ -86,6 +89,7 @@ impl Fetcher {
             address,
             routes,
             connection: None,
+            may_be_pyralog: true,
             copies,
             retries,
             served_last: None,
@@ -99,6 +103,7 @@ impl Fetcher {
             None => {
                 // The broker may have restarted, and lost records.
                 self.copies.clear();
+                self.may_be_pyralog = true;
                 self.mirror.source.connect(&self.address).await?
             }
         };
@@ -154,9 +159,12 @@ impl Fetcher {
         }
     }
 
-    /// The partition begins again after a pause.
+    /// The partition begins again after a pause, unless its values need an operator.
     fn fail(&mut self, id: PartitionId, error: ApiError) {
         self.copies.remove(&id);
+        if error.code == ErrorCode::SchemasDiffer {
+            return self.mirror.stop(id, error);
+        }
         self.retries.insert(id, Instant::now() + pause_after(&error));
         if matches!(error.code, ErrorCode::SourceUnavailable | ErrorCode::SourceInvalid) {
             self.mirror.leaders_changed.notify_one();
@@ -171,6 +179,10 @@ impl Fetcher {
         step: impl FnOnce(&mut PartitionMirror) -> Result<T, ApiError>,
     ) -> Option<T> {
         let copy = self.copies.get_mut(&id)?;
+        if self.mirror.change(id, |led| std::mem::take(&mut led.has_consent)) {
+            let progress = &mut copy.machine.progress;
+            (progress.accepts_missed_tombstones, progress.accepts_gap) = (true, true);
+        }
         let result = step(&mut copy.machine);
         copy.answered_at = Instant::now();
         let current_until = copy

@@ -38,6 +38,7 @@ mod grants;
 mod group_status;
 mod orders;
 mod patterns;
+mod schema_ids;
 mod schemas;
 mod source;
 mod topic_settings;

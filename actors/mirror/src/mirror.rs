@@ -2,6 +2,7 @@
 
 use crate::mirrors::MirrorNode;
 use crate::partition::CopyProgress;
+use crate::schema_ids::AdmittedIds;
 use crate::source::{SourceClient, SourceMetadata, lock};
 use pyralog_directory::{Directory, LogEntry, MirrorEntry, MirrorState, MirroredLog};
 use pyralog_model::{ApiError, ErrorCode, PartitionId};
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 
 pub(crate) struct Mirror {
     pub(crate) name: String,
-    /// Its `state` is outdated. The other fields never change.
+    /// Its `state` and `accepts_other_schemas` are outdated. The other fields never change.
     pub(crate) entry: MirrorEntry,
     pub(crate) node: Arc<MirrorNode>,
     pub(crate) source: SourceClient,
@@ -36,6 +37,7 @@ pub(crate) struct Mirror {
     pub(crate) sealing: tokio::sync::Mutex<()>,
     /// Held while offsets of groups are copied, so that older ones replace no newer ones.
     pub(crate) copying_groups: tokio::sync::Mutex<()>,
+    pub(crate) admitted_ids: tokio::sync::Mutex<AdmittedIds>,
 }
 
 /// A mirrored partition that this node leads.
@@ -48,6 +50,9 @@ pub(crate) struct LedState {
     pub(crate) obstacle: Option<ApiError>,
     /// Why there is no further attempt until an operator resumes the mirror.
     pub(crate) stop: Option<ApiError>,
+    /// An operator has accepted a loss, and the machine does not know that yet. The partition need not have stopped,
+    /// because it finds its gap again only some time after a `resume` or a restart.
+    pub(crate) has_consent: bool,
     /// A forced promotion has appended its gap.
     pub(crate) has_promotion_gap: bool,
 }
@@ -75,6 +80,7 @@ impl Mirror {
             next_fetch_at: Mutex::new(Instant::now()),
             sealing: Default::default(),
             copying_groups: Default::default(),
+            admitted_ids: Default::default(),
         }
     }
 
@@ -85,6 +91,14 @@ impl Mirror {
             .mirrors
             .get(&self.name)
             .map_or(MirrorState::Deleted, |entry| entry.state)
+    }
+
+    pub(crate) fn accepts_other_schemas(&self) -> bool {
+        self.node
+            .directory()
+            .mirrors()
+            .mirror(&self.name)
+            .is_ok_and(|entry| entry.accepts_other_schemas)
     }
 
     /// Its logs that exist. After a deletion, a log of the same name belongs to a user.
@@ -121,10 +135,14 @@ impl Mirror {
         self.change(id, |led| (led.current_until, led.obstacle) = (None, Some(obstacle)));
     }
 
-    /// A partition that has stopped keeps its first cause.
+    /// A partition that has stopped keeps its first cause. After a gap that is accepted meanwhile, it tries again.
     pub(crate) fn stop(&self, id: PartitionId, cause: ApiError) {
         let is_new = self.change(id, |led| {
             (led.current_until, led.obstacle) = (None, None);
+            if led.has_consent && cause.code == ErrorCode::MirrorGap {
+                return false;
+            }
+            led.has_consent = false;
             (led.progress.accepts_missed_tombstones, led.progress.accepts_gap) = (false, false);
             let is_new = led.stop.is_none();
             led.stop.get_or_insert_with(|| cause.clone());

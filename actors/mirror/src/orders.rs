@@ -179,23 +179,7 @@ impl Mirror {
                 return Ok(MirrorReport { checked_ends, ..MirrorReport::default() });
             }
             MirrorOrder::Seal => return Ok(self.seal().await),
-            MirrorOrder::Resume { lossy } => {
-                let mut partitions = lock(&self.partitions);
-                for (id, led) in partitions
-                    .iter_mut()
-                    .filter(|(id, led)| !led.has_diverged() || lossy.contains(&id.log))
-                {
-                    let may_have_gap = led
-                        .stop
-                        .take()
-                        .is_some_and(|cause| cause.code != ErrorCode::MirrorDiverged);
-                    if may_have_gap && lossy.contains(&id.log) {
-                        (led.progress.accepts_missed_tombstones, led.progress.accepts_gap) =
-                            (true, true);
-                    }
-                }
-                self.leaders_changed.notify_one();
-            }
+            MirrorOrder::Resume { lossy } => self.resume_partitions(&lossy),
             MirrorOrder::CopyGroups => {
                 let metadata = self.metadata(Duration::from_secs(1)).await?;
                 let mut listing = list_groups(&self.source, &metadata, &self.entry.groups).await;
@@ -204,6 +188,22 @@ impl Mirror {
             }
         }
         Ok(MirrorReport::default())
+    }
+
+    fn resume_partitions(&self, lossy: &[LogNumber]) {
+        let (directory, view) = (self.node.directory(), self.node.shen.view());
+        for (log, _) in self.logs(&directory) {
+            let is_lossy = lossy.contains(&log.number);
+            for id in log.partition_ids().filter(|id| view.leads(*id)) {
+                self.change(id, |led| {
+                    led.has_consent |= is_lossy && !led.has_diverged();
+                    if is_lossy || !led.has_diverged() {
+                        led.stop = None;
+                    }
+                });
+            }
+        }
+        self.leaders_changed.notify_one();
     }
 }
 

@@ -45,8 +45,9 @@ pub(crate) struct RemovalRules {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CopyProgress {
     pub(crate) source_start: Option<Offset>,
-    /// The end of the source's committed records.
+    /// The high watermark of the source.
     pub(crate) source_end: Option<Offset>,
+    pub(crate) open_transaction: Option<OpenTransaction>,
     /// The first offset that the source had when the partition was empty.
     pub(crate) first_offset: Offset,
     /// The timestamp of the last copied record.
@@ -57,6 +58,21 @@ pub(crate) struct CopyProgress {
     pub(crate) accepts_missed_tombstones: bool,
     /// An operator has accepted that the source has removed the next offsets. A later gap needs another consent.
     pub(crate) accepts_gap: bool,
+}
+
+/// The oldest open transaction of the source. No record from its first offset on can be copied yet.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct OpenTransaction {
+    pub(crate) first_offset: Offset,
+    /// When the source first reported it.
+    pub(crate) seen_ms: i64,
+}
+
+impl CopyProgress {
+    /// The end of the offsets that can be copied.
+    fn stable_end(&self) -> Option<Offset> {
+        self.open_transaction.map(|open| open.first_offset).or(self.source_end)
+    }
 }
 
 /// What the machine must ask the source next.
@@ -131,7 +147,7 @@ impl PartitionMirror {
 
     /// True if the source is known to have further records.
     pub(crate) fn is_behind(&self) -> bool {
-        self.progress.source_end > Some(self.tail.end)
+        self.progress.stable_end() > Some(self.tail.end)
     }
 
     /// `tombstone_ms` is the topic's current `delete.retention.ms`, if it is known to be compacted. The rules may be older.
@@ -153,7 +169,7 @@ impl PartitionMirror {
         // A new partition begins wherever its source does.
         let has_begun = self.rules.begins_at_zero
             || end > Offset::ZERO
-            || self.progress.source_end == Some(end);
+            || self.progress.stable_end() == Some(end);
         if start > end && has_begun && !self.progress.accepts_gap {
             let message = format!(
                 "the source has removed the offsets {end} to {} before they were copied; \
@@ -217,7 +233,11 @@ impl PartitionMirror {
     ) -> Result<Vec<StoredBatch>, ApiError> {
         assert_eq!(self.question(), Question::Records(read.offsets.start));
         self.progress.source_start = fetched.start.or(self.progress.source_start);
-        self.progress.source_end = Some(fetched.stable_end);
+        self.progress.source_end = Some(fetched.end);
+        let first_offset = fetched.stable_end;
+        let known = self.progress.open_transaction.filter(|open| open.first_offset == first_offset);
+        self.progress.open_transaction = (first_offset < fetched.end)
+            .then(|| known.unwrap_or(OpenTransaction { first_offset, seen_ms: asked_ms }));
         match self.stage {
             CopyStage::Copying => self.copy(asked_ms, fetched, read),
             _ => self.compare(asked_ms, fetched, read).map(|()| Vec::new()),

@@ -79,7 +79,9 @@ impl Mirrors {
         }
         entry.source_cluster = metadata.cluster.clone();
         let mut plan = self.plan(&entry, &source, &metadata).await?;
-        SourceSchemas::default().compare(&self.node.shen, &entry, &source, &metadata).await?;
+        SourceSchemas::default()
+            .compare(&self.node.shen, accept_other_schemas, &source, &metadata)
+            .await?;
         if check {
             add_grants(&mut plan, &source, &metadata).await;
         } else {
@@ -107,11 +109,11 @@ impl Mirrors {
             return Err(ApiError::new(ErrorCode::LogExists, message));
         }
         for (name, _) in &topics {
-            check_may_copy(&self.node.shen, entry, name).await?;
+            check_may_copy(&self.node.shen, entry.accepts_other_schemas, name).await?;
         }
         let names: Vec<&str> = topics.iter().map(|(name, _)| name.as_str()).collect();
         if metadata.topics.contains_key(SCHEMAS_LOG) && !names.contains(&SCHEMAS_LOG) {
-            notes.insert(format!("{SCHEMAS_LOG} is not copied, because this cluster has its own; register each new schema of the source here too, with its id"));
+            notes.insert(format!("{SCHEMAS_LOG} is not copied, because this cluster has its own; import each new schema of the source here too, with its id"));
         }
         let unused =
             entry.logs.iter().filter(|pattern| !names.iter().any(|name| matches(pattern, name)));

@@ -17,10 +17,10 @@ use std::time::Duration;
 /// `schemas-differ`, `obelisk-away`.
 pub(crate) async fn check_may_copy(
     shen: &Shen,
-    entry: &MirrorEntry,
+    accepts_other_schemas: bool,
     log: &LogName,
 ) -> Result<(), ApiError> {
-    if log.as_str() != SCHEMAS_LOG || entry.accepts_other_schemas {
+    if log.as_str() != SCHEMAS_LOG || accepts_other_schemas {
         return Ok(());
     }
     shen.view().check_no_retired_schema_ids().await
@@ -36,9 +36,9 @@ pub(crate) async fn check_may_replace(
     metadata: &SourceMetadata,
 ) -> Result<(), ApiError> {
     let cause = if shen.view().log(SCHEMAS_LOG).is_some() {
-        let (own, mut theirs) = (shen.schemas().current().await?, SourceSchemas::default());
-        theirs.read(source, metadata).await?;
-        let conflict = pyralog_shen::schema_conflict(theirs.state, own).await?;
+        let own = shen.schemas().current().await?;
+        let theirs = SourceSchemas::default().read(source, metadata).await?;
+        let conflict = pyralog_shen::schema_conflict(theirs, own).await?;
         conflict.map(|what| format!("{what} is missing or different at the source"))
     } else {
         let has_retired = shen.view().last_retired_schema_id().await? > 0;
@@ -69,12 +69,12 @@ impl SourceSchemas {
     pub(crate) async fn compare(
         &mut self,
         shen: &Shen,
-        entry: &MirrorEntry,
+        accepts_other_schemas: bool,
         source: &SourceClient,
         metadata: &SourceMetadata,
     ) -> Result<(), ApiError> {
-        let is_copied = is_copied(&shen.view().directory(), metadata);
-        if entry.accepts_other_schemas || is_copied || !metadata.topics.contains_key(SCHEMAS_LOG) {
+        let is_copied = is_copied(&shen.view().directory(), &metadata.cluster);
+        if accepts_other_schemas || is_copied || !metadata.topics.contains_key(SCHEMAS_LOG) {
             *self = SourceSchemas::default();
             return Ok(());
         }
@@ -87,11 +87,12 @@ impl SourceSchemas {
         Ok(())
     }
 
-    async fn read(
+    /// Reads to the end of the log, and returns its schemas.
+    pub(crate) async fn read(
         &mut self,
         source: &SourceClient,
         metadata: &SourceMetadata,
-    ) -> Result<(), ApiError> {
+    ) -> Result<Arc<RegistryState>, ApiError> {
         let (address, partition) = metadata.leader_of(SCHEMAS_LOG, 0)?;
         let offset = async |kind| {
             Ok::<_, ApiError>(
@@ -126,15 +127,24 @@ impl SourceSchemas {
                 .try_for_each(|(header, batch)| theirs.apply_batch(header, batch))?;
             self.next = read.offsets.end;
         }
-        Ok(())
+        Ok(Arc::clone(&self.state))
     }
 }
 
-/// True if a mirror copies the log `_schemas` of this source, or is about to create it.
-fn is_copied(directory: &Directory, source: &SourceMetadata) -> bool {
-    let (name, table) = (SCHEMAS_LOG.parse().expect("it is a valid name"), directory.mirrors());
-    let Some(log) = table.logs.get::<LogName>(&name) else { return directory.log(&name).is_none() };
-    let is_its_mirror =
-        |it: &MirrorEntry| it.source_cluster == source.cluster && it.state != MirrorState::Deleted;
-    log.stage.is_read_only() && table.mirrors.get(&log.mirror).is_some_and(is_its_mirror)
+/// True if a mirror copies the log `_schemas` of this cluster, or can create it.
+pub(crate) fn is_copied(directory: &Directory, cluster: &str) -> bool {
+    let name: LogName = SCHEMAS_LOG.parse().expect("it is a valid name");
+    is_claimed(directory, cluster)
+        || !directory.mirrors().logs.contains_key(&name) && directory.log(&name).is_none()
+}
+
+/// True if the name `_schemas` belongs to a mirror of this cluster.
+pub(crate) fn is_claimed(directory: &Directory, cluster: &str) -> bool {
+    let table = directory.mirrors();
+    let is_its_mirror = |entry: &MirrorEntry| {
+        entry.source_cluster == cluster && entry.state != MirrorState::Deleted
+    };
+    table.logs.get(SCHEMAS_LOG).is_some_and(|log| {
+        log.stage.is_read_only() && table.mirrors.get(&log.mirror).is_some_and(is_its_mirror)
+    })
 }

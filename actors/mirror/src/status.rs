@@ -4,6 +4,7 @@ use crate::divergences::stored_stop;
 use crate::mirror::{LedState, Mirror};
 use crate::mirrors::Mirrors;
 use crate::orders::{MirrorOrder, MirrorReport, PartitionReport};
+use crate::partition::OpenTransaction;
 use crate::promotion::PROMOTION_JOB;
 use crate::source::lock;
 use futures::future::join_all;
@@ -13,6 +14,9 @@ use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
+
+/// After this time, a partition waits for an open transaction. It is the default timeout of Kafka's producers.
+const TRANSACTION_MS_MAX: i64 = 60_000;
 
 /// What one node does for a mirror.
 #[derive(Debug)]
@@ -180,15 +184,25 @@ impl Mirror {
             .progress
             .newest_ms
             .map(|newest| self.node.now_ms().saturating_sub(newest).max(0) as u64);
+        let is_next = |open: &OpenTransaction| lag > Some(0) && open.first_offset <= end;
+        let transaction = led.progress.open_transaction.filter(is_next);
+        let is_old = |open: OpenTransaction| self.node.now_ms() - open.seen_ms > TRANSACTION_MS_MAX;
         let state = match (idle_state, lag) {
             (Some("promoting"), _) => "promoting",
             _ if led.stop.is_some() => "stopped",
             (Some(state), _) => state,
-            _ if error.is_some() => "waiting",
+            _ if error.is_some() || transaction.is_some_and(is_old) => "waiting",
             (_, None) => "checking",
             (_, Some(0)) => "current",
             (_, Some(_)) => "copying",
         };
+        let error = error.or_else(|| {
+            let message = format!(
+                "the source has an open transaction that begins at offset {}; later records are copied when it ends",
+                transaction?.first_offset
+            );
+            Some(ApiError::new(ErrorCode::SourceActive, message))
+        });
         // The machines know no names.
         let with_names = |error: &ApiError| {
             let message = error.message.replace("--log LOG", &format!("--log {}", named.log));

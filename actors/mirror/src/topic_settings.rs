@@ -44,7 +44,8 @@ pub(crate) async fn settings_of(
         let mut answers = Err(source_unavailable("the source names no broker"));
         for address in metadata.brokers.values() {
             if answers.as_ref().is_err_and(|error| error.code == ErrorCode::SourceUnavailable) {
-                answers = source.call(address, &AskSettings(chunk)).await;
+                answers =
+                    source.call(address, &AskSettings { topics: chunk, keys: &COPIED_KEYS }).await;
             }
         }
         match answers {

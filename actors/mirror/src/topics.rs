@@ -60,7 +60,12 @@ impl PeriodicJob for TopicsJob {
                 }
                 let compared = self
                     .schemas
-                    .compare(&mirror.node.shen, &mirror.entry, &mirror.source, &metadata)
+                    .compare(
+                        &mirror.node.shen,
+                        mirror.accepts_other_schemas(),
+                        &mirror.source,
+                        &metadata,
+                    )
                     .await;
                 problems.extend(
                     compared
@@ -218,7 +223,7 @@ impl Mirror {
             (_, Some(claimed)) if claimed.stage != MirrorStage::Mirroring => return Ok(()),
             (_, claimed) => {
                 if claimed.is_none() {
-                    check_may_copy(&shen, &self.entry, name).await?;
+                    check_may_copy(&shen, self.accepts_other_schemas(), name).await?;
                 }
                 shen.admin()
                     .create_log(CreateLog { validate_only: true, ..create.clone() })
@@ -258,6 +263,15 @@ impl Mirror {
         }
         let topic_id = if claimed.topic_id == [0; 16] { topic.id } else { claimed.topic_id };
         if (claimed.topic_id, &claimed.settings) != (topic_id, &settings) {
+            // Without this step, a limit that the source has lowered would look like a local choice for a moment.
+            let mut unchanged = claimed.settings.clone();
+            unchanged.retain(|key, old| {
+                !key.starts_with("retention.") || settings.get(key) == Some(&*old)
+            });
+            if unchanged != claimed.settings {
+                let change = MirroredLogChange::Topic(topic_id, unchanged);
+                self.node.change_logs(&self.name, vec![(name.clone(), change)]).await?;
+            }
             // Only changes are copied, so that a local change holds until the source changes the same key.
             let is_new = |(key, value): &(&String, &String)| {
                 claimed.settings.get(*key) != Some(value)

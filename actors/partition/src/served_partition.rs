@@ -316,6 +316,8 @@ fn apply_log_settings(
         log.set_tiered();
     }
     store.set_key_index(log, has_key_index(name, settings));
+    let mirrored = directory.mirrored_log(log.id().log);
+    log.set_follows_source(mirrored.is_some_and(|entry| entry.keeps_records_of_source(settings)));
     if log.set_cleanup_settings(settings.local_cleanup()) {
         store.wake_cleanup();
     }

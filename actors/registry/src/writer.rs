@@ -104,7 +104,7 @@ impl WriterJob {
         self.append(log, &plan.records).await.map(|()| plan.outcome)
     }
 
-    /// Values and running producers may have ids that the log has lost. These ids must never get other schemas.
+    /// Values and running producers may have ids that the log has lost, or those of a mirror's source. These ids must never get other schemas.
     async fn skip_lost_ids(
         &mut self,
         log: &LedPartition,
@@ -114,11 +114,15 @@ impl WriterJob {
         // Only the node that has lost all records can tell its log from a new one, and another one may lead by now.
         let may_be_emptied = is_empty && log.is_just_recovered();
         let losses = log.losses_since_last_record().clamp(may_be_emptied.into(), LOSSES_MAX);
-        let is_whole = !is_empty && losses == 0 && !self.registry.awaits_confirmation(&state);
+        let foreign = view.last_foreign_schema_id();
+        let is_whole = !is_empty
+            && losses == 0
+            && state.last_id() >= foreign
+            && !self.registry.awaits_confirmation(&state);
         if is_whole || ClusterBug::RegistryReusesIds.is_planted() {
             return Ok(state);
         }
-        let retired = view.last_retired_schema_id().await?;
+        let retired = view.last_retired_schema_id().await?.max(foreign);
         if losses == 0 && retired == 0 && self.registry.last_restore() == 0 {
             return Ok(state);
         }

@@ -123,7 +123,7 @@ impl SchemaLog {
         conflict.map_or(Ok(()), |what| {
             let message = format!(
                 "{what} of the other cluster is missing or different here, so its values could be read with a wrong schema. \
-                 A restore or a new mirror accepts that with --accept-other-schemas"
+                 A restore or a mirror accepts that with --accept-other-schemas"
             );
             Err(ApiError::new(ErrorCode::SchemasDiffer, message))
         })

@@ -12,10 +12,12 @@ use pyralog_api::{
     CreateMirrorRequest, MirrorList, MirrorPlan, MirrorStatus, PromoteMirrorRequest,
     ResumeMirrorRequest,
 };
+use pyralog_model::ErrorCode;
 use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_text::output::print_note;
 use pyralog_text::size::parse_bytes;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -62,7 +64,7 @@ pub enum MirrorCommand {
     Resume {
         #[command(flatten)]
         target: MirrorTarget,
-        /// Limit the two other flags to this log or pattern; may be repeated
+        /// Limit the next two flags to this log or pattern; may be repeated
         #[arg(long = "log", value_name = "NAME")]
         logs: Vec<String>,
         /// Go on without the records or schemas that the source has removed
@@ -71,6 +73,9 @@ pub enum MirrorCommand {
         /// Delete these logs, and copy their topics again
         #[arg(long, requires = "logs")]
         from_scratch: bool,
+        /// From now on, copy values of all logs although their ids may mean other schemas here
+        #[arg(long)]
+        accept_other_schemas: bool,
     },
     /// End a mirror. Its logs stay read-only until they are promoted
     Delete(MirrorTarget),
@@ -138,9 +143,16 @@ pub fn run(command: MirrorCommand) -> Result<(), Failure> {
             promote(&target, PromoteMirrorRequest { logs, accept_data_loss })
         }
         MirrorCommand::Pause(target) => target.order("pause", &()),
-        MirrorCommand::Resume { target, logs, accept_data_loss, from_scratch } => {
-            target.order("resume", &ResumeMirrorRequest { logs, accept_data_loss, from_scratch })
-        }
+        MirrorCommand::Resume {
+            target,
+            logs,
+            accept_data_loss,
+            from_scratch,
+            accept_other_schemas,
+        } => target.order(
+            "resume",
+            &ResumeMirrorRequest { logs, accept_data_loss, from_scratch, accept_other_schemas },
+        ),
         MirrorCommand::Delete(MirrorTarget { name, api }) => {
             let status: MirrorStatus = block_on(api.client()?.delete(&path_of(&name)))?;
             api.print(&status, || match status.partitions.is_empty() {
@@ -216,12 +228,19 @@ fn promote(target: &MirrorTarget, request: PromoteMirrorRequest) -> Result<(), F
 /// Ends early if a partition has stopped or the mirror does not run. Each line says what it waits for.
 async fn wait_until_current(client: &ApiClient, name: &str) -> Result<(), Failure> {
     let (mut current_rounds, mut ends, mut progress_at) = (0, Vec::new(), Instant::now());
+    let mut first_ends = BTreeMap::new();
     loop {
         let status = summary_of(client, name).await?;
-        let is_current = status
-            .logs
-            .iter()
-            .all(|log| matches!(log.state.as_str(), "current" | "promoted" | "deleted"));
+        let mut is_current = status.logs.iter().all(|log| log.state != "creating");
+        for partition in &status.partitions {
+            // A busy source may always have an open transaction. Those that began after this command do not count.
+            let key = (partition.log.clone(), partition.partition);
+            let first_end = partition.source_end.map(|end| *first_ends.entry(key).or_insert(end));
+            let awaits_transaction =
+                partition.error_code == Some(ErrorCode::SourceActive.to_string());
+            is_current &= partition.state == "current"
+                || awaits_transaction && partition.end_offset >= first_end;
+        }
         // The second round sees a log that was being created during the first.
         current_rounds = if is_current { current_rounds + 1 } else { 0 };
         if current_rounds == 2

@@ -10,7 +10,7 @@
 //! The entry outlives the log, so that the mirror does not create it again.
 
 use crate::directory::Directory;
-use pyralog_model::{ApiError, ErrorCode, LogName, LogNumber};
+use pyralog_model::{ApiError, ErrorCode, LogName, LogNumber, LogSettings};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -116,6 +116,8 @@ pub enum MirrorCommand {
     SetState(String, MirrorState),
     /// Changes logs of a mirror. All changes are made, or none.
     ChangeLogs(String, Vec<(LogName, MirroredLogChange)>),
+    /// Sets [`MirrorEntry::accepts_other_schemas`]. It needs feature level 8.
+    AcceptOtherSchemas(String),
 }
 
 /// One change in [`MirrorCommand::ChangeLogs`].
@@ -166,6 +168,18 @@ impl MirroredLog {
             diverged,
             trimmed,
         }
+    }
+
+    /// True if retention must keep what the source still has. Kafka keeps expired records until their whole segment has
+    /// expired. A limit that is lower here than at the source is the operator's choice, and applies at once.
+    pub fn keeps_records_of_source(&self, own: &LogSettings) -> bool {
+        let is_lowered = |key: &str, limit: Option<u64>| {
+            let copied = self.settings.get(key).map(|value| value.parse().unwrap_or(u64::MAX));
+            limit.zip(copied).is_some_and(|(limit, copied)| limit < copied)
+        };
+        self.stage.is_read_only()
+            && !is_lowered("retention.ms", own.cleanup.retention_ms)
+            && !is_lowered("retention.bytes", own.cleanup.retention_bytes)
     }
 
     fn apply(&mut self, change: &MirroredLogChange) {
@@ -272,7 +286,9 @@ impl Directory {
                 Err(ApiError::new(ErrorCode::RequestInvalid, message))
             }
             MirrorCommand::Create(..) => Ok(()),
-            MirrorCommand::SetState(name, _) => self.mirrors.mirror(name).map(drop),
+            MirrorCommand::SetState(name, _) | MirrorCommand::AcceptOtherSchemas(name) => {
+                self.mirrors.mirror(name).map(drop)
+            }
             MirrorCommand::ChangeLogs(mirror, changes) => {
                 self.mirrors.mirror(mirror)?;
                 changes
@@ -317,6 +333,10 @@ impl Directory {
             MirrorCommand::Create(name, entry) => _ = mirrors.insert(name.clone(), entry.clone()),
             MirrorCommand::SetState(name, state) => {
                 mirrors.get_mut(name).expect("the command was validated").state = *state;
+            }
+            MirrorCommand::AcceptOtherSchemas(name) => {
+                mirrors.get_mut(name).expect("the command was validated").accepts_other_schemas =
+                    true;
             }
             MirrorCommand::ChangeLogs(_, changes) => {
                 for (name, change) in changes {

@@ -32,6 +32,8 @@ pub fn retention_action(
     below: Offset,
 ) -> Option<RetentionAction> {
     let settings = log.cleanup_settings()?;
+    // Clients read the records that leave the disk of a tiered log from the bucket.
+    let below = if log.is_tiered() { below } else { below.min(log.kept_for_source()) };
     let below = below.min(log.removable_end());
     if log.durability() == Durability::Memory {
         let retention_ms = settings.retention_ms.filter(|_| settings.policy.deletes());

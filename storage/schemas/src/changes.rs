@@ -15,6 +15,8 @@ use serde::{Deserialize, Serialize};
 
 /// After a loss of records, values may use this many ids that the log lacks.
 pub const SKIPPED_IDS: i32 = 100_000;
+/// The ids that another registry is assumed to use, if a mirror copies its values without it.
+pub const FOREIGN_SCHEMA_IDS: i32 = 100_000_000;
 /// Chance adds at most one in so many of the free ids to a skip. The ids then last for a thousand skips.
 const RANDOM_SHARE_OF_IDS: u64 = 128;
 /// A rule can name no longer subject.

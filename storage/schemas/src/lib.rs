@@ -29,7 +29,9 @@ mod value;
 mod writers;
 
 pub use avro::encoding as avro_encoding;
-pub use changes::{ChangeOutcome, ChangePlan, Registration, RegistryChange, SKIPPED_IDS};
+pub use changes::{
+    ChangeOutcome, ChangePlan, FOREIGN_SCHEMA_IDS, Registration, RegistryChange, SKIPPED_IDS,
+};
 pub use error::{RegistryCode, RegistryError};
 pub use framing::{SchemaPointer, unframed};
 pub use protobuf::{is_builtin_import, protobuf_imports};

@@ -205,16 +205,30 @@ impl RegistryState {
         self.by_id.contains_key(&id)
     }
 
+    /// True if an operator has chosen the id of a schema, in order to match another registry.
+    pub fn is_imported(&self, id: i32) -> bool {
+        self.imported.contains(&id)
+    }
+
+    /// True if each schema that has this id in another registry has it here too.
+    pub fn agrees_with(&self, other: &RegistryState, id: i32) -> bool {
+        let mut theirs = other.by_id.get(&id).into_iter().flatten();
+        theirs.all(|position| self.has_schema_of(other, &other.schemas[*position]))
+    }
+
+    fn has_schema_of(&self, other: &RegistryState, theirs: &StoredSchema) -> bool {
+        let mut own = self.by_id.get(&theirs.id).into_iter().flatten();
+        own.any(|position| self.has_content_of(&self.schemas[*position], other, theirs))
+    }
+
     /// Returns the first id that conflicts with another registry. An id conflicts if its schema is missing or different here.
     /// An id that the other registry has skipped conflicts if this registry uses it or can still assign it.
     pub fn first_conflict_with(&self, other: &RegistryState) -> Option<i32> {
-        let is_here = |theirs: &StoredSchema| {
-            let own = self.by_id.get(&theirs.id).into_iter().flatten();
-            own.map(|it| &self.schemas[*it]).any(|own| self.has_content_of(own, other, theirs))
-        };
         let skipped = other.last_skipped_id;
         let mut own = self.by_id.range(..=skipped).map(|(id, _)| *id);
-        (other.schemas.iter().find(|theirs| !is_here(theirs)).map(|theirs| theirs.id))
+        let missing = other.schemas.iter().find(|theirs| !self.has_schema_of(other, theirs));
+        missing
+            .map(|theirs| theirs.id)
             .or_else(|| own.find(|id| !other.by_id.contains_key(id)))
             .or_else(|| (self.last_id() < skipped).then_some(skipped))
     }

@@ -45,6 +45,8 @@ pub struct RegistryState {
     /// In the order of the log. The other fields have positions in it.
     pub(crate) schemas: Vec<Arc<StoredSchema>>,
     pub(crate) by_id: BTreeMap<i32, Vec<usize>>,
+    /// The ids that an operator has given in the mode IMPORT.
+    pub(crate) imported: BTreeSet<i32>,
     pub(crate) by_guid: BTreeMap<Uuid, usize>,
     pub(crate) subjects: BTreeMap<Arc<str>, BTreeMap<i32, VersionEntry>>,
     /// Each schema with the subjects and versions that it has ever had.
@@ -210,6 +212,9 @@ impl RegistryState {
             self.check_room(0)?;
             self.bytes += 2 * subject.len() + ENTRY_BYTES;
             self.uses.insert(used);
+        }
+        if status == VersionStatus::Live && self.mode(Some(&subject)) == RegistryMode::Import {
+            self.imported.insert(id);
         }
         self.subjects.entry(subject).or_default().insert(version, VersionEntry { schema, status });
         Ok(())

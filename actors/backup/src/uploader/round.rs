@@ -178,6 +178,7 @@ impl Uploader {
 
     fn retained_start(&self, manifest: &TierManifest) -> Offset {
         let now_ms = self.served.store.retention_time().earliest.0;
-        manifest.retained_start(&self.settings.cleanup, now_ms)
+        let kept = self.served.log.kept_for_source().max(manifest.start);
+        manifest.retained_start(&self.settings.cleanup, now_ms).min(kept)
     }
 }

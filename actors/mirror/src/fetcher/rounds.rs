@@ -7,7 +7,7 @@ use crate::source::{
     AskEpochEnds, AskOffsets, AskRecords, AskSettings, BrokerConnection, FetchedPartition,
     OffsetKind, SourcePartition, source_unavailable,
 };
-use crate::topic_settings::{TOPICS_PER_REQUEST, tombstone_ms};
+use crate::topic_settings::{COPIED_KEYS, TOPICS_PER_REQUEST, tombstone_ms};
 use pyralog_directory::MirrorStage;
 use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,7 +67,8 @@ impl Fetcher {
         let mut tombstones = BTreeMap::new();
         for topics in topics.chunks(TOPICS_PER_REQUEST) {
             // A source that refuses this has also kept its settings from the directory, which `status` reports.
-            let settings = match connection.call(&AskSettings(topics)).await {
+            let settings = match connection.call(&AskSettings { topics, keys: &COPIED_KEYS }).await
+            {
                 Err(error) if error.code == ErrorCode::NotSupported => break,
                 settings => settings?,
             };
@@ -169,6 +170,12 @@ impl Fetcher {
                 ),
             }
         }
+        let with_records = received
+            .iter()
+            .filter(|one| !one.fetched.batches.is_empty())
+            .map(|one| one.id)
+            .collect();
+        self.copy_read_rules(connection, with_records).await?;
         self.store(received, bytes, asked_ms, &memory).await
     }
 
@@ -233,6 +240,7 @@ impl Fetcher {
             (Arc::clone(&self.mirror), copy.leadership.clone(), Arc::clone(memory));
         copy.append = Some(tokio::spawn(async move {
             let _memory = memory;
+            mirror.admit_schema_ids(&batches).await?;
             mirror
                 .node
                 .shen

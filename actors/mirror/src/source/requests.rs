@@ -165,7 +165,7 @@ pub fn read_any_response(bytes: &[u8]) -> bool {
         5 => read(&AskEpochEnds(&[]), version, frame).is_some(),
         6 => read(&AskGroups, version, frame).is_some(),
         7 => read(&AskGroupOffsets { group: "", is_stable: false }, version, frame).is_some(),
-        8 => read(&AskSettings(&[]), version, frame).is_some(),
+        8 => read(&AskSettings { topics: &[], keys: &["retention.ms"] }, version, frame).is_some(),
         9 => read(&AskAcls, version, frame).is_some(),
         _ => {
             let request =

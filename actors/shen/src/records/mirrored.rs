@@ -4,7 +4,7 @@ use super::{Leadership, Records};
 use bytes::Bytes;
 use pyralog_bugs::ClusterBug;
 use pyralog_directory::MirrorStage;
-use pyralog_model::{ApiError, BatchHeader, ErrorCode, Offset};
+use pyralog_model::{ApiError, BatchHeader, ErrorCode, Offset, PartitionId};
 
 impl Records {
     /// Appends batches at their own offsets, and returns when they are committed. The log must be in this stage,
@@ -33,6 +33,13 @@ impl Records {
             return Err(ApiError::new(ErrorCode::Fenced, message));
         }
         served.appender.append_at(batches).await?.await.map(drop)
+    }
+
+    /// Lets retention remove the records before the start of the source, if this node leads the partition.
+    pub fn set_source_start(&self, id: PartitionId, start: Offset) {
+        if let Ok(served) = self.view.served(id) {
+            served.log.set_source_start(start);
+        }
     }
 
     /// The end of a partition of this node. `None` while an append is not committed.

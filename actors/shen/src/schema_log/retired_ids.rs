@@ -6,6 +6,7 @@ use super::SchemaLog;
 use crate::view::ClusterView;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, CounterMode, CounterName, ErrorCode, RETIRED_SCHEMA_IDS};
+use pyralog_schemas::FOREIGN_SCHEMA_IDS;
 
 const ID_BITS: u64 = u32::MAX as u64;
 /// The ids that count as used if a registry cannot be read. They leave room for 20 such deletions.
@@ -32,15 +33,33 @@ impl ClusterView {
         }
     }
 
+    /// The greatest retired id that the directory of this node has, or 0.
+    pub fn known_retired_schema_id(&self) -> i32 {
+        let directory = self.directory();
+        id_in(
+            directory.counter(&counter()).map_or(0, |entry| directory.counter_floor(entry.number)),
+        )
+    }
+
+    /// The greatest id that mirrored values have or may get, or 0. The source of a mirror can register a schema at any time.
+    pub fn last_foreign_schema_id(&self) -> i32 {
+        // The order matters, because a mirror can be deleted after it has retired its ids.
+        let has_mirrors = !self.directory().mirrors().mirrors.is_empty();
+        match self.known_retired_schema_id() {
+            retired @ FOREIGN_SCHEMA_IDS.. => retired,
+            _ if has_mirrors => FOREIGN_SCHEMA_IDS,
+            _ => 0,
+        }
+    }
+
     /// Retires all ids up to this one. A cluster that can still return to a release without floors of counters cannot store that.
     ///
     /// # Errors
     /// `obelisk-away`.
     pub async fn retire_schema_ids(&self, last: i32) -> Result<(), ApiError> {
-        let directory = self.directory();
-        let known =
-            directory.counter(&counter()).map_or(0, |it| directory.counter_floor(it.number));
-        if last <= id_in(known) || directory.level() < FeatureLevel::PROPERTIES {
+        if last <= self.known_retired_schema_id()
+            || self.directory().level() < FeatureLevel::PROPERTIES
+        {
             return Ok(());
         }
         self.pharaoh.create_counter(counter(), CounterMode::Exact).await?;
@@ -59,8 +78,8 @@ impl ClusterView {
         if self.last_retired_schema_id().await? == 0 {
             return Ok(());
         }
-        let message = "values in this cluster may have the ids of a deleted registry, or those of a restored log. The other \
-            cluster's log _schemas could give these ids wrong schemas. A restore or a new mirror accepts that with --accept-other-schemas";
+        let message = "values in this cluster may have the ids of a deleted registry, or those of a restored or mirrored log. The other \
+            cluster's log _schemas could give these ids wrong schemas. A restore or a mirror accepts that with --accept-other-schemas";
         Err(ApiError::new(ErrorCode::SchemasDiffer, message))
     }
 }

@@ -156,6 +156,9 @@ pub fn describe_command(command: &DirectoryCommand) -> String {
         DirectoryCommand::Mirror(MirrorCommand::SetState(name, state)) => {
             format!("set mirror {name} to {state:?}")
         }
+        DirectoryCommand::Mirror(MirrorCommand::AcceptOtherSchemas(name)) => {
+            format!("let mirror {name} accept other schemas")
+        }
         DirectoryCommand::Mirror(MirrorCommand::ChangeLogs(name, changes)) => {
             format!("change {} of the logs of mirror {name}", changes.len())
         }

@@ -21,6 +21,10 @@ use std::time::Duration;
 pub(super) struct CleanupState {
     settings: Option<CleanupSettings>,
     has_deltas: bool,
+    /// Retention keeps the records from `source_start` on.
+    follows_source: bool,
+    /// The start of the partition that a mirror copies into this one. Only the leader learns it.
+    source_start: Offset,
     first_dirty_offset: Offset,
     /// Records that compaction has removed since the store was opened.
     records_removed: u64,
@@ -66,6 +70,22 @@ impl PartitionLog {
     /// Lets compaction tell deltas from other records. Call it before `set_cleanup_settings`.
     pub fn set_has_deltas(&self, has_deltas: bool) {
         self.cleanup().has_deltas = has_deltas;
+    }
+
+    /// Makes retention keep the records that the source of a mirror still has. Call it before `set_cleanup_settings`.
+    pub fn set_follows_source(&self, follows_source: bool) {
+        self.cleanup().follows_source = follows_source;
+    }
+
+    /// Tells the log that the source of its mirror has no record before this offset.
+    pub fn set_source_start(&self, start: Offset) {
+        self.cleanup().source_start = start;
+    }
+
+    /// Clients must be able to read the records from this offset on, whatever their age and size are.
+    pub fn kept_for_source(&self) -> Offset {
+        let cleanup = self.cleanup();
+        if cleanup.follows_source { cleanup.source_start } else { Offset(u64::MAX) }
     }
 
     /// The value of `set_has_deltas`.

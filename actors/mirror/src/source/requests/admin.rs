@@ -1,7 +1,6 @@
 //! DescribeConfigs and DescribeAcls.
 
 use super::{Parsed, ResponseBody, SourceRequest, check_with};
-use crate::topic_settings::COPIED_KEYS;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{DescribeAclsRequest, DescribeConfigsRequest};
 use pyralog_model::ApiError;
@@ -12,8 +11,11 @@ const TOPIC: i8 = 2;
 /// In a filter for ACLs.
 const ANY: i8 = 1;
 
-/// Asks for the settings that apply to these topics, also those that are defaults of their brokers.
-pub(crate) struct AskSettings<'a>(pub(crate) &'a [&'a str]);
+/// Asks for settings that apply to these topics, also those that are defaults of their brokers.
+pub(crate) struct AskSettings<'a> {
+    pub(crate) topics: &'a [&'a str],
+    pub(crate) keys: &'static [&'static str],
+}
 
 impl SourceRequest for AskSettings<'_> {
     type Message = DescribeConfigsRequest;
@@ -28,9 +30,9 @@ impl SourceRequest for AskSettings<'_> {
             DescribeConfigsResource::default()
                 .with_resource_type(TOPIC)
                 .with_resource_name((*topic).to_owned().into())
-                .with_configuration_keys(Some(COPIED_KEYS.map(Into::into).to_vec()))
+                .with_configuration_keys(Some(self.keys.iter().map(|key| (*key).into()).collect()))
         };
-        DescribeConfigsRequest::default().with_resources(self.0.iter().map(resource).collect())
+        DescribeConfigsRequest::default().with_resources(self.topics.iter().map(resource).collect())
     }
 
     fn read(&self, body: &mut ResponseBody<'_>) -> Parsed<Self::Answer> {
@@ -44,7 +46,7 @@ impl SourceRequest for AskSettings<'_> {
                 let (key, value) = (body.reader.string()?, body.reader.nullable_string()?);
                 settings.extend(
                     value
-                        .filter(|_| COPIED_KEYS.contains(&key))
+                        .filter(|_| self.keys.contains(&key))
                         .map(|it| (key.to_owned(), it.to_owned())),
                 );
                 body.skip_from(0, 3)?; // read-only, source, sensitive

@@ -39,7 +39,7 @@ fn the_records_behind_an_open_transaction_count_as_lag() {
 
 fn retention_waits_for_the_source(new: &Mirror, broker: &ScriptedBroker, flags: &str) {
     let wait_for_start = |log: &str, start: i64| {
-        eventually(log, || new.offset_at(log, 0, -2), |found| *found == Ok(start));
+        eventually(log, || new.offset_at(log, 0, -2).ok(), |found| *found == Some(start));
     };
     new.mirror(&format!("create --groups= {flags}"));
     for log in ["expired", "shortened", "purged", "chosen"] {
