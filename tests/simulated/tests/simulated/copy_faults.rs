@@ -1,9 +1,11 @@
 //! Faults around a log with three copies: backups, lost files, damage, paused
 //! leaders and too few copies.
 
+mod only_copies;
 mod reads;
 mod restores;
 mod rollbacks;
+mod slow_disks;
 mod storage;
 
 use pyralog_simulated::simulate;

@@ -1,6 +1,6 @@
 //! Share groups, which use a log as a queue.
 
-mod group;
+pub mod group;
 mod jobs;
 
 mod commands;

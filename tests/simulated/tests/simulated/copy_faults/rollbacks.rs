@@ -1,10 +1,5 @@
 //! Pyramids whose disks go back to a snapshot without `--restored`, and crashes that must not look like that.
 
-use kafka_protocol::messages::offset_for_leader_epoch_request::{
-    OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
-use kafka_protocol::messages::{OffsetForLeaderEpochRequest, TopicName};
-use kafka_protocol::protocol::StrBytes;
 use pyralog_simulated::*;
 use serde_json::json;
 use std::path::PathBuf;
@@ -14,13 +9,13 @@ const TWO: &str = "pyramid-2";
 const THREE: &str = "pyramid-3";
 
 /// A snapshot of the disk of a running node.
-struct Snapshot {
+pub struct Snapshot {
     /// Each folder with its copy. `node.toml` stays in place, because a snapshot keeps its identity.
     folders: Vec<(PathBuf, PathBuf)>,
 }
 
 impl Snapshot {
-    fn of(cluster: &Cluster, node: &str) -> Snapshot {
+    pub fn of(cluster: &Cluster, node: &str) -> Snapshot {
         let folders = ["pyramid", "journals"].map(|name| cluster.data_dir(node).join(name));
         let existing = folders.into_iter().filter(|folder| folder.exists());
         let folders = Vec::from_iter(existing.map(|folder| (folder, new_folder("snapshot"))));
@@ -30,7 +25,7 @@ impl Snapshot {
         Snapshot { folders }
     }
 
-    fn roll_back(&self) {
+    pub fn roll_back(&self) {
         self.folders.iter().for_each(|(folder, copy)| copy_folder(copy, folder));
     }
 }
@@ -164,32 +159,5 @@ fn a_copy_that_has_been_in_sync_since_its_crash_suffices_after_a_clean_stop() {
         cluster.start_with(&[ONE, THREE], &[]);
         log.write(1);
         log.check_from(0);
-    });
-}
-
-/// The snapshot has no record of the epoch in which the lost ones were written.
-#[test]
-fn a_consumer_learns_that_the_only_copy_has_gone_back() {
-    simulate(|| {
-        let cluster = Cluster::plan().start();
-        let mut log = KnownLog::create(&cluster, "orders", &[]);
-        log.write(5);
-        cluster.restart();
-        let snapshot = Snapshot::of(&cluster, ONE);
-        log.write(10);
-        let lost_epoch = log.partitions()[0]["epoch"].number() as i32;
-        cluster.kill(ONE);
-        snapshot.roll_back();
-        cluster.start(ONE);
-        log.records.truncate(5);
-        log.write(20);
-
-        let partition = OffsetForLeaderPartition::default().with_leader_epoch(lost_epoch);
-        let topic = OffsetForLeaderTopic::default()
-            .with_topic(TopicName(StrBytes::from_static_str("orders")))
-            .with_partitions(vec![partition]);
-        let request = OffsetForLeaderEpochRequest::default().with_topics(vec![topic]);
-        let response = cluster.kafka_at(ONE).call(4, &request).unwrap();
-        assert_eq!(response.topics[0].partitions[0].end_offset, 5);
     });
 }

@@ -7,6 +7,7 @@ use pyralog_simulated::*;
 use pyralog_tests::batch::PlainRecord;
 use serde_json::{Value, json};
 use std::thread;
+use std::time::Duration;
 
 fn check_outage(fault: BucketFault) {
     let cluster = with_bucket().start();
@@ -184,5 +185,45 @@ fn a_bucket_without_create_if_absent_gets_no_records() {
         check_local_work(&mut log);
         cluster.wait_backup_error(code, cause);
         assert_eq!(names_in(&log, ""), objects);
+    });
+}
+
+/// A node with the default `tier_interval`, and a log with a record.
+fn with_default_interval() -> KnownLog {
+    let plan = with_bucket().set("tier_interval", "5m").set("tier_delete_delay", "20m");
+    let mut log = KnownLog::create(&plan.start(), "rides", &[]);
+    log.write(1);
+    log
+}
+
+/// Refuses these requests for some time, and until the next one has failed. The error must end within a minute then.
+fn check_error_ends(cluster: &Cluster, verb: &'static str, prefix: &str, outage: Duration) {
+    let (bucket, refused) = (cluster.bucket(), prefix.to_owned());
+    bucket.set_faults(move |call| call.matches(verb, &refused).then_some(BucketFault::Down));
+    advance(outage);
+    let (count, began) = (bucket.count(verb, prefix), elapsed());
+    while bucket.count(verb, prefix) == count || cluster.backup_errors().is_empty() {
+        assert!(elapsed() < began + 6 * MINUTE, "no {verb} of {prefix} has failed");
+        advance(5 * SECOND);
+    }
+    advance(20 * SECOND);
+    bucket.heal();
+    advance(70 * SECOND);
+    assert_eq!(cluster.backup_errors(), [Value::Null; 0]);
+}
+
+#[test]
+fn the_error_of_a_sweep_ends_soon_after_the_outage() {
+    simulate(|| {
+        let log = with_default_interval();
+        check_error_ends(&log.cluster, "LIST", &(log.prefix() + "objects"), Duration::ZERO);
+    });
+}
+
+#[test]
+fn the_error_of_a_restore_point_ends_soon_after_the_outage() {
+    simulate(|| {
+        let cluster = &with_default_interval().cluster;
+        check_error_ends(cluster, "PUT", &(cluster.prefix() + "points/"), 12 * MINUTE);
     });
 }

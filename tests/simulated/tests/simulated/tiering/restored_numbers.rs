@@ -4,6 +4,7 @@ use super::{append_over_http, back_up, replace, with_bucket};
 use pyralog_simulated::*;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::fs;
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -74,5 +75,53 @@ fn time_does_not_go_back_in_a_restored_cluster() {
         let by_id = "SELECT _value FROM events WHERE _scarab_id > 0 ORDER BY _scarab_id";
         assert_eq!(new.sql(by_id), ["old", "new"]);
         check_later_numbers(&new, &earlier);
+    });
+}
+
+#[track_caller]
+fn assert_asks_about_the_copy(cluster: &Cluster, node: &str) {
+    let logged_bytes = cluster.log_of(node).len();
+    cluster.spawn(node, &[]);
+    assert_eq!(cluster.wait_exit(node), 1);
+    let said = &cluster.log_of(node)[logged_bytes..];
+    assert!(said.contains("--restored") && said.contains("MOVED"), "{said}");
+}
+
+#[test]
+fn a_copied_obelisk_asks_whether_it_was_moved_or_restored() {
+    simulate(|| {
+        let (cluster, node) = (Cluster::plan().start(), "pyramid-1");
+        let (data, archive) = (cluster.data_dir(node), new_folder("archive"));
+        take_numbers(&cluster);
+        cluster.stop(node);
+        copy_folder(&data, &archive);
+        cluster.start(node);
+        let earlier = take_numbers(&cluster);
+        cluster.kill(node);
+        copy_folder(&archive, &data);
+        assert_asks_about_the_copy(&cluster, node);
+
+        note("a restore that ends before the counters have skipped is not complete");
+        let obelisk = data.join("obelisk");
+        let write = disks()
+            .hold(move |call| call.verb == DiskVerb::Sync && call.path.starts_with(&obelisk));
+        cluster.spawn(node, &["--restored"]);
+        write.wait();
+        cluster.kill(node);
+        assert_asks_about_the_copy(&cluster, node);
+        cluster.start_with(&[node], &["--restored"]);
+        check_later_numbers(&cluster, &earlier);
+
+        note("a move skips nothing");
+        let counter = || take_numbers(&cluster)["/v1/counters/exact"];
+        let last = counter();
+        cluster.stop(node);
+        copy_folder(&data, &archive);
+        copy_folder(&archive, &data);
+        assert_asks_about_the_copy(&cluster, node);
+        fs::write(data.join("MOVED"), "").unwrap();
+        cluster.start(node);
+        assert_eq!(counter(), last + 1);
+        assert!(!data.join("MOVED").exists(), "the answer counts for one start");
     });
 }
