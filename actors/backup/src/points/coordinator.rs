@@ -14,7 +14,7 @@ use futures::future::{join_all, try_join_all};
 use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_bucket::with_retries;
 use pyralog_bugs::ClusterBug;
-use pyralog_model::{ApiError, NodeNumber, PartitionId};
+use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId};
 use pyralog_partition::DeletionDelay;
 use pyralog_tier::RestorePoint;
 use ractor::ActorProcessingErr;
@@ -56,8 +56,11 @@ impl PeriodicJob for PointCoordinator {
         JobPause::AtMost(self.backups.options.tick())
     }
 
-    fn pause_after_error(&self, _: &ActorProcessingErr, last: Duration) -> JobPause {
+    fn pause_after_error(&self, error: &ActorProcessingErr, last: Duration) -> JobPause {
+        let code = error.downcast_ref::<ApiError>().map(|it| it.code);
         let max = match self.has_uploaded {
+            // The status shows the error until the next attempt, also if the bucket has returned.
+            true if code == Some(ErrorCode::TierUnavailable) => self.backups.options.backoff_max(),
             // Such an attempt has cost an upload of each busy partition.
             true => self.backups.options.point_interval(),
             false => AWAITED_PAUSE_MAX.min(self.backups.options.backoff_max()),

@@ -8,6 +8,7 @@ use pyralog_model::{ApiError, ErrorCode};
 use pyralog_tier::{TierManifest, newest_until};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 
 impl Uploader {
@@ -18,9 +19,14 @@ impl Uploader {
         }
         let error = self.sweep().await.err();
         let options = &self.backups.options;
-        let pause = options.sweep_interval();
-        self.next_sweep =
-            Instant::now() + error.as_ref().map_or(pause, |_| pause.min(options.interval));
+        let is_damage = |error: &ApiError| error.code == ErrorCode::StorageCorrupt;
+        // The status shows an error until the next sweep.
+        let pause = match &error {
+            None => Duration::MAX,
+            Some(error) if is_damage(error) => options.interval,
+            Some(_) => options.backoff_max().min(options.interval),
+        };
+        self.next_sweep = Instant::now() + pause.min(options.sweep_interval());
         if let Some(error) = error
             .as_ref()
             .filter(|it| it.code == ErrorCode::StorageCorrupt && self.sweep_error.is_none())
@@ -28,7 +34,6 @@ impl Uploader {
             tracing::error!(partition = self.name(), %error, "the backup is damaged");
         }
         // A failed request does not show that the damage has ended.
-        let is_damage = |error: &ApiError| error.code == ErrorCode::StorageCorrupt;
         if error.as_ref().is_none_or(is_damage) || !self.sweep_error.as_ref().is_some_and(is_damage)
         {
             self.sweep_error = error;

@@ -216,6 +216,7 @@ fn check_error_ends(cluster: &Cluster, verb: &'static str, prefix: &str, outage:
 fn the_error_of_a_sweep_ends_soon_after_the_outage() {
     simulate(|| {
         let log = with_default_interval();
+        log.cluster.run(&["backup", "now"]);
         check_error_ends(&log.cluster, "LIST", &(log.prefix() + "objects"), Duration::ZERO);
     });
 }
