@@ -52,6 +52,13 @@ pub enum DataDirectoryError {
         path.display()
     )]
     OtherCluster { path: PathBuf, found: ClusterId, expected: ClusterId },
+    /// The directory of an Obelisk is a copy, and may be older than its original.
+    #[error(
+        "{} is a copy, so its counters and fencing tokens may be old; if it is a backup, start it once with --restored; if it was moved and the original has not run since, create the empty file {}",
+        path.display(),
+        marker.display()
+    )]
+    Copied { path: PathBuf, marker: PathBuf },
     /// A disk of the node cannot be used.
     #[error("{} {problem}", path.display())]
     WrongDisk { path: PathBuf, problem: String },

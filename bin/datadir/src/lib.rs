@@ -3,6 +3,7 @@
 //! ```text
 //! DIR/LOCK         locked (flock) by the process that uses the directory
 //! DIR/node.toml    identity, see `node_file`
+//! DIR/MOVED        the operator says that this copy of an Obelisk is its newest state; the next start removes it
 //! DIR/pyramid/…    data of the Pyramid
 //! DIR/obelisk/…    data of the Obelisk
 //! DIR/journals/…   further journals of the Pyramid
@@ -40,6 +41,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+const MOVED_FILE: &str = "MOVED";
+
 /// An open data directory. It is locked until this value is dropped.
 #[derive(Debug)]
 pub struct DataDirectory {
@@ -64,6 +67,8 @@ pub struct ExpectedIdentity {
     pub cluster: Option<ClusterId>,
     /// Create a new cluster if none is configured.
     pub creates_cluster: bool,
+    /// The directory was restored from a backup, and the original is lost.
+    pub is_restored: bool,
     /// `None` for a node without the Pyramid role, which leaves its disks alone.
     pub disks: Option<DiskRequest>,
 }
@@ -73,7 +78,8 @@ impl DataDirectory {
     ///
     /// # Errors
     /// Fails if another process uses the directory, if its format is too new, if it belongs to
-    /// another node or cluster, if its disks are not the known ones, or on I/O errors.
+    /// another node or cluster, if its disks are not the known ones, if it is an unexplained copy of
+    /// an Obelisk, or on I/O errors.
     pub fn open(
         disk: Arc<dyn Disk>,
         path: &Path,
@@ -105,6 +111,14 @@ impl DataDirectory {
             Some(node) => node.check_identity(path, expected)?,
             None => NodeFile::create(expected, entropy),
         };
+        let marker = path.join(MOVED_FILE);
+        let was_moved = disk.exists(&marker).map_err(DataDirectoryError::io("read", &marker))?;
+        // The Obelisks vouch for the files of a Pyramid. But all Obelisks can be copies, with old counters.
+        if was_moved || !expected.roles.obelisk {
+            node.copied_from = None;
+        } else if node.copied_from.is_some() && !expected.is_restored {
+            return Err(DataDirectoryError::Copied { path: path.to_owned(), marker });
+        }
         let plan = |request| DiskPlan::new(&*disk, path, &node, request);
         let disks = expected.disks.as_ref().map(plan).transpose()?;
         // Earlier versions did not store the identity of the file. Use the lock file instead.
@@ -122,6 +136,10 @@ impl DataDirectory {
         }
         node.clean = false;
         node.write(&*disk, path)?;
+        if was_moved {
+            let removed = disk.remove_file(&marker).and_then(|()| disk.sync_dir(path));
+            removed.map_err(DataDirectoryError::io("remove", &marker))?;
+        }
         let path = path.to_owned();
         Ok(DataDirectory {
             path,
@@ -238,7 +256,7 @@ impl DataDirectory {
         let mut node = self.node.clone().with_cluster(&self.path, Some(cluster))?;
         node.number = Some(number);
         node.start_tokens = vec![token];
-        node.accepted_here = Some(true);
+        (node.accepted_here, node.copied_from) = (Some(true), None);
         self.replace(node)
     }
 

@@ -74,6 +74,9 @@ pub struct NodeFile {
     /// True if the cluster has accepted a start from this directory, and it was neither copied nor
     /// restored since. `None` if an earlier version wrote the file.
     pub accepted_here: Option<bool>,
+    /// The identity of the file from which this one was copied. It stays until the operator has said that the directory
+    /// was moved, or the cluster has accepted a start.
+    pub(super) copied_from: Option<String>,
     /// `None` for a node that has always had one journal.
     pub storage: Option<DiskTable>,
     /// False if the release that wrote the file does not know `pyramid/epoch-floors`.
@@ -121,6 +124,7 @@ impl NodeFile {
             clean: true,
             start_tokens: Vec::new(),
             accepted_here: Some(false),
+            copied_from: None,
             storage: None,
             knows_epoch_floors: true,
         }
@@ -191,14 +195,16 @@ impl NodeFile {
             toml::from_str(text).map_err(|error| damaged(error.message().to_owned()))?;
         let identity = |_| damaged("an id is not 32 hexadecimal digits".into());
         let tokens = written.start_tokens.iter().map(|text| u128::from_str_radix(text, 16));
-        let is_this =
-            |identity_text: String| file_identity(&path).is_ok_and(|found| found == identity_text);
+        let found = file_identity(&path).ok();
         let intact_since = text.lines().find_map(|line| {
             line.strip_prefix(INTACT_SINCE_PREFIX)?.strip_suffix('.')?.parse().ok()
         });
         Ok(Some(NodeFile {
             format_version: written.format_version.max(format_version(FeatureLevel::FIRST)),
-            accepted_here: written.file_identity.map(is_this),
+            accepted_here: written.file_identity.as_ref().map(|it| Some(it) == found.as_ref()),
+            copied_from: written
+                .file_identity
+                .filter(|stored| found.is_some_and(|found| is_other_file(stored, &found))),
             start_tokens: tokens
                 .map(|token| token.map(StartToken))
                 .collect::<Result<_, _>>()
@@ -225,7 +231,7 @@ impl NodeFile {
         // copied and waits for the cluster at the next start.
         let identity = match self.accepted_here {
             Some(true) => file_identity(next).unwrap_or_default(),
-            Some(false) | None => String::new(),
+            Some(false) | None => self.copied_from.clone().unwrap_or_default(),
         };
         let written = NodeToml {
             format_version: self.format_version,
@@ -246,6 +252,17 @@ impl NodeFile {
         };
         // A required field follows the comments, so damage cannot hide a line unnoticed.
         text.replacen("\nboot = ", &format!("\n{EPOCH_FLOORS_LINE}\n{intact_since}boot = "), 1)
+    }
+}
+
+/// True if two results of [`file_identity`] are those of different files. A container can get another machine id at each
+/// start, and some file systems number their inodes anew, so the creation time decides if both have one.
+pub(super) fn is_other_file(stored: &str, found: &str) -> bool {
+    let [stored, found] = [stored, found].map(|identity| Vec::from_iter(identity.split('/')));
+    match (&stored[..], &found[..]) {
+        ([.., one, ""], [.., other, _]) | ([.., one, _], [.., other, ""]) => one != other,
+        ([.., _, one], [.., _, other]) => one != other,
+        _ => false,
     }
 }
 

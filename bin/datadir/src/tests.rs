@@ -155,6 +155,15 @@ fn copies_and_rejected_starts_must_be_accepted_again() {
 }
 
 #[test]
+fn another_machine_id_or_inode_makes_no_copy() {
+    let is_copy = |(stored, found)| node_file::is_other_file(stored, found);
+    let same =
+        [("a/7/100", "b/7/100"), ("a/7/100", "/8/100"), ("a/7/", "b/7/100"), ("", "a/7/100")];
+    assert_eq!(same.map(is_copy), [false; 4]);
+    assert_eq!([("a/7/100", "a/7/101"), ("a/7/", "a/8/")].map(is_copy), [true; 2]);
+}
+
+#[test]
 fn copies_of_earlier_versions_are_detected_by_their_lock_file() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("node.toml");

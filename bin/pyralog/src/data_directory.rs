@@ -33,7 +33,7 @@ pub fn open_data_directory(
     // If there are several Obelisks, their first leader creates the cluster.
     let creates_cluster = settings.obelisk.is_some() && settings.pharaoh_endpoints.is_empty();
     let (name, cluster, roles) = (settings.name.clone(), settings.cluster, settings.roles());
-    let expected = ExpectedIdentity { name, roles, cluster, creates_cluster, disks };
+    let expected = ExpectedIdentity { name, roles, cluster, creates_cluster, is_restored, disks };
     let mut data =
         DataDirectory::open(Arc::clone(&disk), &settings.data_dir, &expected, &RealEntropy)?;
     if !data.lost_journals().is_empty() {

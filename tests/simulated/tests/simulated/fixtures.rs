@@ -16,4 +16,7 @@ pub fn unpack_fixture(name: &str, to: &Path) {
         zstd::stream::copy_decode(File::open(packed).unwrap(), File::create(path).unwrap())
             .unwrap();
     }
+    if to.join("node.toml").exists() {
+        File::create(to.join("MOVED")).unwrap();
+    }
 }
