@@ -31,6 +31,8 @@ const LONG_TURN: Duration = Duration::from_millis(2);
 const IDLE_FACTOR: u32 = 4;
 /// A controller that cannot admit a learner leads for this many election timeouts before it resigns.
 const RESIGNING_FACTOR: u32 = 8;
+/// The shortest time between two log lines about a store that makes no progress.
+const STUCK_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct ControllerTask {
     circles: Circles,
@@ -55,6 +57,8 @@ struct ActiveController {
     resumed: MonotonicTime,
     controller: Controller,
     lost: BTreeSet<StoreId>,
+    /// When the log last named each store that makes no progress.
+    stuck_logged_at: BTreeMap<StoreId, Instant>,
     /// The version of the directory whose partitions are all in the table.
     directory_index: Option<u64>,
 }
@@ -220,6 +224,7 @@ impl ControllerTask {
                 resumed: MonotonicTime::default(),
                 controller: Controller::new(timeout).with_read_lease(self.circles.lease_time()),
                 lost: BTreeSet::new(),
+                stuck_logged_at: BTreeMap::new(),
                 directory_index: None,
             },
         };
@@ -314,7 +319,10 @@ impl ControllerTask {
                     {
                         has_refused = true;
                     }
-                    Ok(event) => active.controller.record(event),
+                    Ok(event) => {
+                        self.log_if_stuck(active, &event);
+                        active.controller.record(event);
+                    }
                     Err(partition) => ended.push(partition),
                 }
             }
@@ -324,6 +332,20 @@ impl ControllerTask {
             self.propose(command).await;
         }
         has_refused
+    }
+
+    /// A node that answers can still be left out again and again, for example because its disk is busy.
+    fn log_if_stuck(&self, active: &mut ActiveController, event: &ControllerEvent) {
+        if let ControllerEvent::NeighbourStuck(store, partition, epoch) = *event
+            && active
+                .stuck_logged_at
+                .get(&store)
+                .is_none_or(|at| at.elapsed() >= STUCK_LOG_INTERVAL)
+        {
+            active.stuck_logged_at.insert(store, Instant::now());
+            let node = self.circles.node_name(store);
+            tracing::info!(node, %partition, %epoch, "a copy makes no progress; the others go on without it if they can");
+        }
     }
 
     /// Adds new partitions to the table. Removes deleted logs, and partitions that an operator has

@@ -519,7 +519,7 @@ impl Replica {
         self.end_service(server);
         let (log, generation) = (Arc::clone(&self.arguments.log), self.generation);
         if end < log.end() {
-            let records = log.end().0 - end.0;
+            let (records, began) = (log.end().0 - end.0, tokio::time::Instant::now());
             let truncate = CommitterRequest::Truncate { partition: log.id(), generation, end };
             match self.submit(truncate).await? {
                 CommitterResponse::Truncated(_)
@@ -532,6 +532,7 @@ impl Replica {
                     %end,
                     records,
                     epoch = %self.epoch,
+                    ms = began.elapsed().as_millis() as u64,
                     "truncated a copy: the leader does not have its last records"
                 ),
                 CommitterResponse::Refused(error) => {
