@@ -50,11 +50,13 @@ impl EarlierLosses {
 
     /// Lowers the offsets that have returned, because the log of the coordinator has gone back.
     pub(crate) fn lower_again(&self, state: &StoredState) -> Lowering {
-        Lowering::new(state, committed_offsets(state), |partition, stored| {
-            let later =
-                self.0.get(partition)?.iter().filter(|(_, last_ms)| stored.at_ms <= *last_ms);
-            later.filter_map(|(end, _)| end.lower(stored)).min()
-        })
+        Lowering::new(state, committed_offsets(state), |partition, it| self.lower(partition, it))
+    }
+
+    /// The new value of an offset that follows lost records.
+    pub(crate) fn lower(&self, partition: &TopicPartition, stored: &StoredOffset) -> Option<i64> {
+        let later = self.0.get(partition)?.iter().filter(|(_, last_ms)| stored.at_ms <= *last_ms);
+        later.filter_map(|(end, _)| end.lower(stored)).min()
     }
 }
 

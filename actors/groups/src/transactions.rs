@@ -1,6 +1,7 @@
 //! The handle through which other crates use transactions. It outlives the coordinators.
 
 mod children;
+mod crashes;
 mod markers;
 mod orphans;
 mod recoveries;

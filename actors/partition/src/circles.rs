@@ -40,6 +40,7 @@ mod table;
 mod watchdog;
 mod witness;
 
+pub use crashes::CrashEnds;
 pub use idle::SMALL_CLUSTER_PYRAMIDS;
 pub use leaders::PartitionLeader;
 pub(crate) use lifecycle::{circle_child_id, circles_of};
@@ -136,6 +137,7 @@ struct SharedCircles {
     is_leaving: AtomicBool,
     patience: Mutex<Patience>,
     restore: restore::Restore,
+    crashes: crashes::Crashes,
     rebuilds: rebuild::Rebuilds,
     obstacles: Mutex<HashMap<PartitionId, ReplicaObstacle>>,
     lease_renewed: watch::Sender<()>,
@@ -179,6 +181,7 @@ impl Circles {
             is_leaving: AtomicBool::new(false),
             patience: Mutex::new(Patience::new(arguments.timing.election_timeout)),
             restore: restore::Restore::default(),
+            crashes: crashes::Crashes::default(),
             rebuilds: rebuild::Rebuilds::default(),
             obstacles: Mutex::default(),
             lease_renewed: watch::Sender::new(()),

@@ -35,7 +35,7 @@ mod store;
 
 pub use appender::{AppendHold, AppendResponse, HeldEnd, PartitionAppender, PendingAppend};
 pub use circles::{
-    Circles, CirclesArguments, LostReplicas, PartitionLeader, SMALL_CLUSTER_PYRAMIDS,
+    Circles, CirclesArguments, CrashEnds, LostReplicas, PartitionLeader, SMALL_CLUSTER_PYRAMIDS,
     earlier_stores_of, groups_file, is_replicated, mark_restored, stores_of,
 };
 pub use follower_partition::FollowerPartition;

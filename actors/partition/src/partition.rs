@@ -17,7 +17,7 @@ use crate::services::PartitionServices;
 use crate::store::{HighWatermark, StoreHandle};
 use pyralog_behaviour::{ActorSnapshot, Observe, Vitals};
 use pyralog_env::Clock;
-use pyralog_log::{CommitterRequest, CommitterResponse, PartitionLog};
+use pyralog_log::{CommitterRequest, CommitterResponse, LogError, PartitionLog};
 use pyralog_model::{LeaderEpoch, LogName, Offset, PartitionId, StoreId};
 use pyralog_pharaoh::DirectoryHub;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
@@ -117,12 +117,17 @@ impl Actor for Partition {
         // After a recovery, this skips the epochs that the lost copies may have used.
         let below = u32::try_from(arguments.first_generation.saturating_sub(1))?;
         store.raise_epoch(&log, LeaderEpoch(below)).await?;
+        let of_only_copy = arguments.replication.as_ref().filter(|_| !arguments.is_replicated);
+        let circles = of_only_copy.map(|(_, circles)| circles);
         // The last copy goes on after the epochs of its circle.
-        if let Some((_, circles)) =
-            arguments.replication.as_ref().filter(|_| !arguments.is_replicated)
-            && let Some(last) = circles.last_epoch_in_circle(*id)
-        {
+        if let Some(last) = circles.and_then(|it| it.last_epoch_in_circle(*id)) {
             store.raise_epoch(&log, last).await?;
+        }
+        let skipped = circles.and_then(|it| it.epoch_to_skip(&log)).unwrap_or_default();
+        match store.raise_epoch(&log, skipped).await {
+            // The first record stores the epoch too.
+            Ok(()) | Err(LogError::DiskFull { .. }) => {}
+            Err(error) => return Err(error.into()),
         }
         let opened = match store.submit(CommitterRequest::Open(Arc::clone(&log))).await? {
             CommitterResponse::Opened(opened) => opened,
@@ -140,9 +145,13 @@ impl Actor for Partition {
         let replica = if !arguments.is_replicated {
             log.set_single_copy();
             store.start_handlers.remove(*id);
+            let epoch = LeaderEpoch(opened.last_epoch.max(skipped).0 + 1);
+            if let Some(circles) = circles {
+                circles.note_crash_end(&log, epoch);
+            }
             server.begin_epoch(LeaderState {
                 opened,
-                epoch: LeaderEpoch(opened.last_epoch.0 + 1),
+                epoch,
                 durable: Arc::new(HighWatermark::new(opened.end)),
                 committed: None,
                 in_sync: 1,

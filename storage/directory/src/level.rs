@@ -62,6 +62,8 @@ impl FeatureLevel {
     /// The level that skips counters after a restore from archives. Nodes that support it also correct groups and
     /// transactions after a recovery. That needs the level only if a coordinator is away, or lowers an offset.
     pub const RECOVERY_STEPS: FeatureLevel = FeatureLevel(7);
+    /// After a crash, an only copy tells the coordinators of groups its end. The Pyramids need only support this level.
+    pub const CRASH_ENDS: FeatureLevel = FeatureLevel(8);
     /// Nodes that support this level accept tokens with the subject of a certificate. The level need not be raised.
     pub const CERTIFICATE_SUBJECTS: FeatureLevel = FeatureLevel(7);
     /// Nodes that support this level drop a command of a durable actor whose caller has given up. The level need not be raised.

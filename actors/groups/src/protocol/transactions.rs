@@ -87,6 +87,9 @@ pub enum TransactionRequest {
     /// Lowers offsets, and aborts the transactions that may have lost records. The response is `Lowered`, when the
     /// offsets are durable.
     AnnounceRecovery(RecoveredEnds),
+    /// Lowers the offsets that lie after an end and are older than it. Each end comes with its age in milliseconds,
+    /// because clocks differ. The response is `Lowered`, when the offsets are durable.
+    AnnounceCrash(BTreeMap<TopicPartition, Vec<(RecoveredEnd, i64)>>),
 }
 
 /// The ends that partitions had after a recovery or a restore.

@@ -22,6 +22,7 @@ use super::GroupCoordinator;
 use super::context::{AfterWrite, CoordinatorContext};
 use super::input::{CallerId, CoordinatorEffect, GroupResponse};
 use super::timers::Timer;
+use crate::lost_offsets::EarlierLosses;
 use crate::mutation::GroupMutation;
 use crate::protocol::*;
 use crate::record::{GroupRecord, StoredTransaction, TransactionRecord, TransactionState};
@@ -106,7 +107,14 @@ impl GroupCoordinator {
             }
             TransactionRequest::AnnounceRecovery(ends) => {
                 self.abort_incomplete(&ends);
-                return self.lower_offsets(caller, &ends);
+                let losses = ends.ends.into_iter().map(|(of, end)| (of, vec![(end, i64::MAX)]));
+                return self.lower_offsets(caller, &EarlierLosses(losses.collect()));
+            }
+            TransactionRequest::AnnounceCrash(mut ends) => {
+                for (_, ms) in ends.values_mut().flatten() {
+                    *ms = self.context.now.wall.latest.0.saturating_sub(*ms);
+                }
+                return self.lower_offsets(caller, &EarlierLosses(ends));
             }
             TransactionRequest::FindUnfinished(producers) => Ok(self.find_unfinished(&producers)),
             TransactionRequest::LeaseIds => self.check_ids().map(|()| TransactionResponse::Done),

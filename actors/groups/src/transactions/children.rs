@@ -13,7 +13,8 @@ impl Transactions {
     pub fn child(&self) -> ChildSpec {
         let this = self.clone();
         let ids = ChildSpec::task("ids", "first-ids", move |_| Ok(this.clone().lease_first_ids()));
-        let mut children = vec![ids.restart(Restart::Transient), self.orphans_child()];
+        let mut children =
+            vec![ids.restart(Restart::Transient), self.orphans_child(), self.crashes_child()];
         children.extend(self.recovery_children());
         ChildSpec::supervisor("transactions", move |_| {
             SupervisorSpec::one_for_one(children.clone())

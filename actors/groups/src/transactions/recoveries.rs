@@ -22,7 +22,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 /// The partitions that start within this time share their requests.
-const BATCHING_DELAY: Duration = Duration::from_millis(20);
+pub(super) const BATCHING_DELAY: Duration = Duration::from_millis(20);
 /// Appends wait at most this long for a coordinator that does not answer.
 const APPEND_DELAY_MAX: Duration = Duration::from_secs(3);
 const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -105,7 +105,22 @@ impl Transactions {
         if recovered.is_empty() {
             return Ok(());
         }
-        let request = &self.announcement(recovered.iter().map(|it| &it.recovery));
+        let request = self.announcement(recovered.iter().map(|it| &it.recovery));
+        let (lowered, away) = self.tell_coordinators(&request, APPEND_DELAY_MAX).await;
+        let recoveries = recovered.iter().map(RecoveredPartition::missed_recovery).collect();
+        self.shen.admin().add_missed_recoveries(&away, recoveries).await?;
+        let commits = self.lost_commits(recovered.iter().map(|it| &it.recovery), lowered);
+        self.shen.admin().add_lost_commits(commits).await?;
+        recovered.iter().for_each(RecoveredPartition::allow_appends);
+        Ok(())
+    }
+
+    /// Returns the offsets that the coordinators have lowered, and those of them that have not answered in time.
+    pub(super) async fn tell_coordinators(
+        &self,
+        request: &TransactionRequest,
+        limit: Duration,
+    ) -> (Vec<LoweredOffset>, BTreeSet<u32>) {
         let tell = |number| async move {
             let mut failures = 0;
             loop {
@@ -120,15 +135,9 @@ impl Transactions {
             }
         };
         let numbers = 0..self.groups.logs().coordinators();
-        let answers = join_all(numbers.clone().map(|it| timeout(APPEND_DELAY_MAX, tell(it)))).await;
+        let answers = join_all(numbers.clone().map(|it| timeout(limit, tell(it)))).await;
         let away = BTreeSet::from_iter(numbers.filter(|it| answers[*it as usize].is_err()));
-        let recoveries = recovered.iter().map(RecoveredPartition::missed_recovery).collect();
-        self.shen.admin().add_missed_recoveries(&away, recoveries).await?;
-        let lowered = answers.into_iter().flatten().flatten().collect();
-        let commits = self.lost_commits(recovered.iter().map(|it| &it.recovery), lowered);
-        self.shen.admin().add_lost_commits(commits).await?;
-        recovered.iter().for_each(RecoveredPartition::allow_appends);
-        Ok(())
+        (answers.into_iter().flatten().flatten().collect(), away)
     }
 
     /// Applies some of the recoveries that a coordinator of this node has missed, at most one of each partition.

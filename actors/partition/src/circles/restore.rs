@@ -90,6 +90,7 @@ impl Circles {
         // The loss of a disk says nothing about the age of the data directory.
         let is_old = state.has_lost_groups || state.skipped_boots > 0;
         self.0.restore.is_known.store(is_old && !state.partitions.is_empty(), Ordering::Release);
+        self.0.crashes.ends.send_replace(state.crash_ends.clone());
         *self.0.restore.state.write().unwrap_or_else(PoisonError::into_inner) = state;
         if !has_groups_file && (self.has_replicated_records() || self.is_witness()) {
             tracing::warn!(

@@ -6,6 +6,7 @@
 //!
 //! The CRC covers the rest. A store that never lost anything has no such file.
 
+use super::crashes::CrashEnds;
 use crc_fast::crc32_iscsi;
 use pyralog_bugs::ClusterBug;
 use pyralog_env::Disk;
@@ -40,6 +41,8 @@ pub(super) struct RestoreState {
     /// Partitions with one copy that the loss has left without records. Nothing else tells them from new ones. Earlier
     /// releases ignore this field.
     pub(super) emptied: BTreeSet<PartitionId>,
+    /// What a coordinator of groups has missed. Earlier releases ignore this field.
+    pub(super) crash_ends: CrashEnds,
 }
 
 /// Partitions or circles that a loss concerns.
@@ -132,7 +135,11 @@ impl RestoreState {
     fn encode(&self) -> Vec<u8> {
         let mut body = postcard::to_vec(&(VERSION, self)).expect("plain data can be encoded");
         // Empty sets at the end are left out. Each is one byte.
-        let is_empty = [self.emptied.is_empty(), self.restored_together.is_empty()];
+        let is_empty = [
+            self.crash_ends.is_empty(),
+            self.emptied.is_empty(),
+            self.restored_together.is_empty(),
+        ];
         body.truncate(body.len() - is_empty.into_iter().take_while(|it| *it).count());
         [&crc32_iscsi(&body).to_le_bytes()[..], &body].concat()
     }
@@ -144,7 +151,7 @@ impl RestoreState {
         }
         // The zeros are the empty sets that the file may lack.
         let (version, state) =
-            postcard::from_bytes::<(u8, RestoreState)>(&[body, &[0, 0]].concat()).ok()?;
+            postcard::from_bytes::<(u8, RestoreState)>(&[body, &[0, 0, 0]].concat()).ok()?;
         (version == VERSION).then_some(state)
     }
 }
@@ -191,6 +198,9 @@ mod tests {
         assert_eq!(RestoreState::decode(&bytes).as_ref(), Some(&state));
         state.emptied.insert(PartitionId::new(8, 3));
         assert_eq!(state.encode()[4..], [1, 5, 1, 1, 7, 2, 0, 1, 0, 1, 8, 3]);
+        assert_eq!(RestoreState::decode(&state.encode()).as_ref(), Some(&state));
+        state.crash_ends.insert((PartitionId::new(9, 4), pyralog_model::Offset(5)), 3);
+        assert_eq!(state.encode()[16..], [1, 9, 4, 5, 6]);
         assert_eq!(RestoreState::decode(&state.encode()), Some(state));
         for bit in 0..bytes.len() * 8 {
             let mut damaged = bytes.clone();

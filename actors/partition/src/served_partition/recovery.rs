@@ -26,6 +26,11 @@ impl Default for RecoveryProgress {
 }
 
 impl ServedPartition {
+    /// When this leader began.
+    pub fn served_since(&self) -> Instant {
+        self.recovery.served_since
+    }
+
     /// When this leader began, in milliseconds since 1970.
     pub fn served_since_ms(&self) -> i64 {
         self.store.retention_time().latest.0

@@ -261,6 +261,11 @@ impl StoreHandle {
         }
     }
 
+    /// New partitions begin above this epoch.
+    pub(crate) fn epoch_floor(&self) -> LeaderEpoch {
+        self.epoch_floor.get()
+    }
+
     /// Makes the next generations of a partition begin above this epoch, also after a restart.
     pub async fn raise_epoch(
         &self,

@@ -4,7 +4,8 @@
 //! - A transaction that was open then is *interrupted*: its marker may be lost, so the producer's next batch or marker
 //!   may belong to another transaction. The partition refuses both until the transaction is ended.
 //!
-//! `pyralog_groups` takes both steps. A cluster with a node of an earlier release takes neither.
+//! `pyralog_groups` takes both steps. A cluster with a node of an earlier release takes neither. After a crash, an only
+//! copy takes the first step, but its appends wait only for a moment.
 
 use super::{PartitionTransaction, Records};
 use pyralog_directory::{FeatureLevel, PartitionRecovery};
@@ -13,13 +14,15 @@ use pyralog_model::{
     TransactionMarker,
 };
 use pyralog_ouroboros::is_epoch_gap;
-use pyralog_partition::ServedPartition;
+use pyralog_partition::{Circles, CrashEnds, ServedPartition};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// Longer than the first attempt to reach all coordinators.
 const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(8);
+/// After a crash, appends wait for the coordinators until this long after the start of their partition.
+const CRASH_DELAY_MAX: Duration = Duration::from_secs(3);
 const GROUPS_LOG: &str = "__groups";
 
 /// A recovered partition whose leader has not told the consumer groups.
@@ -60,6 +63,11 @@ impl Records {
     pub fn recovered_partitions(&self) -> Vec<RecoveredPartition> {
         let recovered = self.view.registry.all().into_iter().filter(|it| self.must_announce(it));
         recovered.map(|served| self.describe_recovery(served)).collect()
+    }
+
+    /// The handle with the ends that the only copies of this node had after a crash.
+    pub fn crashed_copies(&self) -> Option<&Circles> {
+        self.view.circles.as_ref()
     }
 
     /// False for a new partition, whose gap in the epochs is only that of its node.
@@ -112,6 +120,10 @@ impl Records {
         served: &ServedPartition,
         producer: Option<i64>,
     ) -> Result<(), ApiError> {
+        let deadline = served.served_since() + CRASH_DELAY_MAX;
+        if Instant::now() < deadline {
+            Box::pin(self.wait_after_crash(served.log.id(), deadline)).await;
+        }
         if !is_epoch_gap(LeaderEpoch(0), served.appender.epoch()) {
             return Ok(());
         }
@@ -159,6 +171,16 @@ impl Records {
                 }
             });
         Ok(interrupted.collect())
+    }
+
+    async fn wait_after_crash(&self, id: PartitionId, deadline: Instant) {
+        let Some(mut ends) = self.crashed_copies().map(Circles::watch_crash_ends) else { return };
+        let is_told = |ends: &CrashEnds| {
+            ends.range((id, Offset::ZERO)..=(id, Offset(u64::MAX))).next().is_none()
+        };
+        if !is_told(&ends.borrow()) && self.view.log(GROUPS_LOG).is_some() {
+            let _ = timeout_at(deadline, ends.wait_for(is_told)).await;
+        }
     }
 
     async fn wait_for_groups(&self, served: &ServedPartition) -> Result<(), ApiError> {

@@ -2,7 +2,7 @@
 //! coordinator's own recovery.
 
 use super::AfterTransactionWrite;
-use crate::lost_offsets::{Lowering, committed_offsets};
+use crate::lost_offsets::{EarlierLosses, Lowering, committed_offsets};
 use crate::protocol::{
     Participant, ProducerHistory, RecoveredEnds, TopicPartition, TransactionError,
     TransactionResponse,
@@ -73,7 +73,7 @@ impl GroupCoordinator {
     }
 
     /// Lowers the offsets that lie after these ends. Their groups would otherwise skip new records.
-    pub(super) fn lower_offsets(&mut self, caller: CallerId, recovered: &RecoveredEnds) {
+    pub(super) fn lower_offsets(&mut self, caller: CallerId, recovered: &EarlierLosses) {
         // The offsets of transactions are read only from the stored state.
         if self.context.pending_records().any(|it| self.may_commit_offsets(it, recovered)) {
             return self.context.respond_transaction(caller, Err(TransactionError::Concurrent));
@@ -81,7 +81,7 @@ impl GroupCoordinator {
         let Lowering { records, lowered } = Lowering::new(
             &self.stored,
             self.offsets_after_writes(recovered),
-            |partition, stored| recovered.ends.get(partition)?.lower(stored),
+            |partition, stored| recovered.lower(partition, stored),
         );
         if records.is_empty() {
             let response = TransactionResponse::Lowered(lowered);
@@ -94,11 +94,11 @@ impl GroupCoordinator {
     /// The offsets of these partitions by group, when the writes in flight are done.
     fn offsets_after_writes(
         &self,
-        recovered: &RecoveredEnds,
+        recovered: &EarlierLosses,
     ) -> BTreeMap<(&String, &TopicPartition), &StoredOffset> {
         let stored = committed_offsets(&self.stored);
         let mut offsets: BTreeMap<_, _> =
-            stored.filter(|((_, partition), _)| recovered.ends.contains_key(partition)).collect();
+            stored.filter(|((_, partition), _)| recovered.0.contains_key(partition)).collect();
         for record in self.context.pending_records() {
             if let GroupRecord::Offset { group, partition, value } = record {
                 match value {
@@ -111,12 +111,12 @@ impl GroupCoordinator {
     }
 
     /// True if the record changes the offsets that a transaction has for one of these partitions.
-    fn may_commit_offsets(&self, record: &GroupRecord, recovered: &RecoveredEnds) -> bool {
+    fn may_commit_offsets(&self, record: &GroupRecord, recovered: &EarlierLosses) -> bool {
         let GroupRecord::Transaction(TransactionRecord::Pending(group, producer, change)) = record
         else {
             return false;
         };
-        let is_recovered = |partition| recovered.ends.contains_key(partition);
+        let is_recovered = |partition| recovered.0.contains_key(partition);
         let stored = self.stored.transactions.pending.get(&(group.clone(), *producer));
         stored.is_some_and(|pending| pending.partitions().any(is_recovered))
             || matches!(change, PendingChange::Add(_, added) if added.keys().any(is_recovered))

@@ -17,6 +17,8 @@ const GROUP: &str = "readers";
 pub struct GroupModel {
     /// The last offset whose commit was acknowledged. Offsets begin with 1.
     pub acknowledged: Cell<i64>,
+    /// The acknowledged end of the partition before that commit.
+    end_at_commit: Cell<i64>,
     sent: Cell<i64>,
     /// Commits without an acknowledgement. Each may still replace a later one.
     undecided: RefCell<BTreeSet<i64>>,
@@ -29,6 +31,8 @@ impl GroupModel {
         let offset = offset.map_err(kafka_error)?.max(0);
         let is_possible = (acknowledged..=self.sent.get()).contains(&offset)
             || self.undecided.borrow().contains(&offset)
+            // A crash of an only copy lowers an offset that was committed after the end of the partition.
+            || (self.end_at_commit.get()..acknowledged).contains(&offset) && offset as u64 <= model.sent()
             // A recovery lowers an offset to the end of its partition.
             || cluster.has_recovered.get() && offset as u64 <= model.sent() && offset < acknowledged;
         require!(is_possible, "the group has offset {offset}, but {acknowledged} was committed");
@@ -56,11 +60,12 @@ pub async fn commit_offsets(cluster: Rc<Cluster>) {
         }
         let Some(node) = coordinator.take() else { continue };
         let Some(process) = node.process() else { continue };
-        let offset = group.sent.get() + 1;
+        let (offset, end) = (group.sent.get() + 1, model.acknowledged.get());
         group.sent.set(offset);
         match kafka::commit_offset(&process, GROUP, TopicPartition(&model.log, 0), offset).await {
             Ok(()) => {
                 group.acknowledged.set(offset);
+                group.end_at_commit.set(end as i64);
                 coordinator = Some(node);
             }
             Err(_) => _ = group.undecided.borrow_mut().insert(offset),

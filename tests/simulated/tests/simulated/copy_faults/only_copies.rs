@@ -10,6 +10,8 @@ use kafka_protocol::protocol::StrBytes;
 use pyralog_simulated::*;
 use serde_json::json;
 use std::io::ErrorKind;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
 
 /// It has the only copies of the internal logs.
 const HOME: &str = "pyramid-1";
@@ -206,14 +208,17 @@ fn a_consumer_learns_that_the_only_copy_has_gone_back() {
 fn a_consumer_learns_of_it_although_the_disk_was_full_at_the_start() {
     simulate(|| {
         check_consumer_learns_of_the_loss(|cluster| {
-            let skip = disks().hold(|call| {
+            static IS_FULL: AtomicBool = AtomicBool::new(true);
+            let is_refused = |call: &DiskCall| {
                 let is_checkpoint = call.path.extension().is_some_and(|it| it == "redb")
-                    && std::thread::current().name() == Some("pyralog-segment");
-                is_checkpoint && call.verb == DiskVerb::Write
-            });
-            cluster.spawn(HOME, &[]);
-            skip.fail(ErrorKind::StorageFull);
-            cluster.wait_ready(HOME);
+                    && thread::current().name() == Some("pyralog-segment");
+                is_checkpoint && call.verb == DiskVerb::Write && IS_FULL.load(Ordering::Relaxed)
+            };
+            // The node repeats a write after it has freed its reserve.
+            let writes = [(); 8].map(|()| disks().hold(is_refused));
+            thread::spawn(|| writes.map(|write| write.fail(ErrorKind::StorageFull)));
+            cluster.start(HOME);
+            IS_FULL.store(false, Ordering::Relaxed);
         });
     });
 }
