@@ -21,7 +21,11 @@ const RUNAWAYS: [(&str, &str, &str); 12] = [
     ("names", "(loop [n 0] (register (str n) (self)) (recur (+ n 1)))", "at most 1000 names"),
     ("states", "(loop [] (spawn holder (str/repeat \"x\" 2000000)) (recur))", "more than 256 MiB"),
     ("prints", "(loop [] (println \"again\") (recur))", "limit of 10000 prints"),
-    ("appends", "(loop [] (append :flood (str/repeat \"x\" 65536)) (recur))", "at most 16 MiB"),
+    (
+        "appends",
+        "(loop [] (append-value :flood (str/repeat \"x\" 65536)) (recur))",
+        "at most 16 MiB",
+    ),
 ];
 /// The limit of one program, and what the allocator and the other programs need.
 const GROWTH_BYTES_MAX: u64 = 900 << 20;

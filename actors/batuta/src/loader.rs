@@ -211,6 +211,15 @@ impl Loader {
         self.diagnostics.push(self.program.sources.diagnostic(error));
     }
 
+    pub(crate) fn warn_of_append(&mut self, warning: SourceError) {
+        let diagnostic = self.program.sources.diagnostic(warning.clone());
+        let known = &mut self.program.unclear_appends;
+        if known.len() < DIAGNOSTICS_MAX && !known.contains(&diagnostic) {
+            known.push(diagnostic);
+        }
+        self.warn(warning);
+    }
+
     pub(crate) fn warn(&mut self, warning: SourceError) {
         if self.program.warnings.len() < DIAGNOSTICS_MAX && self.warned.insert(warning.span.start) {
             let warning = self.program.sources.diagnostic(warning);

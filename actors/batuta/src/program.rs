@@ -45,6 +45,8 @@ pub struct Program {
     pub(crate) warnings: Vec<SourceDiagnostic>,
     /// The warnings for calls of procedures from code that has no commit.
     pub(crate) calls_without_commit: Vec<SourceDiagnostic>,
+    /// The warnings for calls of `append` that may store something else than their author wants.
+    pub(crate) unclear_appends: Vec<SourceDiagnostic>,
     /// The logs that triggers name in appends, each with the warning for its absence.
     pub(crate) trigger_outputs: Vec<(String, SourceDiagnostic)>,
 }
@@ -68,6 +70,8 @@ pub(crate) struct GlobalDefinition {
     pub(crate) span: Span,
     /// The text for `doc`.
     pub(crate) documentation: Arc<str>,
+    /// `defn-` has defined it, so clients cannot call it.
+    pub(crate) is_private: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -142,6 +146,7 @@ impl Program {
             top_level: Vec::new(),
             warnings: Vec::new(),
             calls_without_commit: Vec::new(),
+            unclear_appends: Vec::new(),
             trigger_outputs: Vec::new(),
         }
     }
@@ -156,13 +161,16 @@ impl Program {
         &self.warnings
     }
 
-    /// Refuses a program that calls a procedure from code without a commit. `compile` only warns of
-    /// that, because earlier releases have stored such programs.
+    /// True if code without a commit calls a procedure.
+    pub fn has_calls_without_commit(&self) -> bool {
+        !self.calls_without_commit.is_empty()
+    }
+
+    /// Refuses a program that has such a call, or an `append` whose meaning is unclear. `compile`
+    /// only warns of these, because earlier releases have stored such programs.
     pub fn check_deployable(&self) -> Result<(), Vec<SourceDiagnostic>> {
-        match &self.calls_without_commit[..] {
-            [] => Ok(()),
-            calls => Err(calls.to_vec()),
-        }
+        let errors = [&self.calls_without_commit[..], &self.unclear_appends].concat();
+        if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 
     /// A warning for each missing log that the body of a trigger appends to.
@@ -179,6 +187,12 @@ impl Program {
     /// The value of a definition: `name` in the main file, or `namespace/name` in another one.
     pub fn global(&self, name: &str) -> Option<Value> {
         if name.starts_with(CORE) { None } else { self.defined(name) }
+    }
+
+    /// Like `global`, without the functions of `defn-`.
+    pub fn public_global(&self, name: &str) -> Option<Value> {
+        let definition = &self.definitions[usize::from(*self.names.get(name)?)];
+        self.global(name).filter(|_| !definition.is_private)
     }
 
     fn defined(&self, name: &str) -> Option<Value> {

@@ -78,7 +78,7 @@ impl Span {
 }
 
 /// A diagnostic whose place is not resolved yet.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct SourceError {
     pub(crate) message: String,
     pub(crate) span: Span,

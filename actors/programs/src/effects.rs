@@ -161,9 +161,7 @@ impl EffectHost {
         match &self.place {
             CodePlace::Durable(commit) => Ok(commit.savepoint()),
             // Only an earlier release can have stored this version. It runs as it did there.
-            CodePlace::Process(_) if self.code.program.check_deployable().is_err() => {
-                Ok(Value::Nil)
-            }
+            CodePlace::Process(_) if self.code.program.has_calls_without_commit() => Ok(Value::Nil),
             // The compiler cannot follow a procedure that is passed on as a value.
             CodePlace::Process(_) => {
                 let message = "this call of a procedure would not be atomic; call it from a client, \

@@ -26,6 +26,10 @@ impl Compiler<'_> {
         self.loader.warn(SourceError::new(message, self.span).help(help));
     }
 
+    fn warn_of_append(&mut self, message: impl Into<String>) {
+        self.loader.warn_of_append(SourceError::new(message, self.span).help(APPEND_HELP));
+    }
+
     pub(super) fn known_value(&mut self, form: &Value) -> Compiled<Option<KnownValue>> {
         let (head, first) = match form {
             Value::Symbol(symbol) => return Ok(self.function.known_value(&symbol.name)),
@@ -131,7 +135,7 @@ impl Compiler<'_> {
     ) -> Compiled<Option<(&'static Native, Vec<Value>)>> {
         if !has_constant_keys(form) {
             if self.known_value(form)? != Some(KnownValue::NoMap) {
-                self.warn("the data decides whether this is a record or a value", APPEND_HELP);
+                self.warn_of_append("the data decides whether this is a record or a value");
             }
             return Ok(None);
         }
@@ -147,12 +151,11 @@ impl Compiler<'_> {
                     "the whole map is stored as a value without a key, because of {}",
                     key.shown()
                 );
-                self.warn(message, APPEND_HELP);
+                self.warn_of_append(message);
             }
             None if has("value") && has("timestamp") && !(has("offset") && has("partition")) => {
-                self.warn(
+                self.warn_of_append(
                     "only :value is stored as the value, and :timestamp is ignored",
-                    APPEND_HELP,
                 );
                 if !has("key") {
                     // Add a nil key, so that `append` treats the map as a record and not as a

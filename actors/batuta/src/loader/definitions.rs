@@ -78,8 +78,10 @@ impl Loader {
         };
         if form.operator().is_some_and(defines)
             && let Some(name) = form.as_sequence().and_then(|items| items.get(1)?.as_symbol())
+            && let Ok(index) = self.slot(name, form.span())
         {
-            _ = self.slot(name, form.span());
+            self.program.definitions[usize::from(index)].is_private =
+                form.operator() == Some("defn-");
         }
     }
 
@@ -117,6 +119,7 @@ impl Loader {
             documentation: name.clone(),
             name,
             kind: DefinitionKind::Announced,
+            is_private: false,
             span,
         });
         Ok(index)

@@ -46,7 +46,7 @@ impl Programs {
         if procedures.iter().any(|procedure| procedure.name == call.function) {
             return call_procedure(&program, call).await;
         }
-        if call.idempotency_key.is_some() && code.program.global(&call.function).is_some() {
+        if call.idempotency_key.is_some() && code.program.public_global(&call.function).is_some() {
             let message = format!(
                 "`{}` is not a procedure, so a repeated call would run again; define it with \
                  `defproc`, or leave out the idempotency key",
@@ -104,7 +104,7 @@ async fn call_function(
     code: Arc<ProgramCode>,
     call: FunctionCall,
 ) -> Result<String, ApiError> {
-    let function = code.program.global(&call.function).ok_or_else(|| {
+    let function = code.program.public_global(&call.function).ok_or_else(|| {
         let (name, function) = (&program.name, shortened(&call.function, 80));
         let message = format!("program '{name}' has no function {function:?}");
         ApiError::new(ErrorCode::ProgramNotFound, message)

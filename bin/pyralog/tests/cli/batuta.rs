@@ -187,13 +187,16 @@ fn the_prompt_keeps_definitions_and_actors_after_errors() {
 #[test]
 fn check_draws_warnings_and_succeeds() {
     let folder = tempfile::tempdir().unwrap();
-    let file =
-        write(&folder, "copy.ba", "; copies\r(deftrigger copy :on :in [r]\r  (append :out r))\r");
+    let file = write(
+        &folder,
+        "copy.ba",
+        "; copies\r(deftrigger copy :on :in [r]\r  (append-record :in r))\r",
+    );
     let (code, out, errors) = with_input(&["batuta", "check", &file], b"");
     assert!(code == Some(0) && out.ends_with("has no errors, and 1 warning\n"), "{out}");
     assert!(
-        errors.starts_with("warning: the data decides")
-            && errors.contains("3 |   (append :out r))"),
+        errors.starts_with("warning: the trigger appends to its own input")
+            && errors.contains("3 |   (append-record :in r))"),
         "{errors}"
     );
     let checked = json(&run_ok(&["batuta", "check", &file, "-o", "json"]));

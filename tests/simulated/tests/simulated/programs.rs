@@ -8,6 +8,7 @@ mod kills;
 mod large_results;
 mod messages;
 mod payments;
+mod refusals;
 mod requests;
 mod sql;
 mod trigger_control;

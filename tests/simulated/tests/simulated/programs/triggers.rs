@@ -121,11 +121,11 @@ fn a_copied_record_arrives_whole() {
         assert!(refused.contains("timestamp-invalid"), "{refused}");
         let deployed = client.deploy(
             "t",
-            "(deftrigger copy :on :in [r] (append-record :new r) (append :old r))\n\
+            "(deftrigger copy :on :in [r] (append-record :new r) (apply append [:old r]))\n\
          (deftrigger late :on :in :on-fault :skip [r] (append-record :recent r))\n\
          (append-record :by_process (first (read :in)))",
         );
-        assert_eq!(deployed["warnings"].as_array().unwrap().len(), 1, "{deployed}");
+        assert!(deployed["warnings"].as_array().is_none_or(Vec::is_empty), "{deployed}");
         let whole = |log: &str| format!("SELECT _key, _value, _timestamp, _headers FROM \"{log}\"");
         for log in &logs[1..4] {
             client.wait_for_rows(&whole(log), &client.sql(&whole("in")));
