@@ -233,7 +233,7 @@ impl RegistrySession {
             return Ok(None);
         }
         let ids = Vec::from_iter((0..log.partitions).map(|it| PartitionId::new(log.number.0, it)));
-        for watermarks in shen.records().offsets(&ids).await {
+        for watermarks in shen.for_all_nodes().records().offsets(&ids).await {
             let watermarks = watermarks?;
             if watermarks.log_start < watermarks.high {
                 return Ok(Some(format!(

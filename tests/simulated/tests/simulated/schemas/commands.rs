@@ -2,7 +2,7 @@
 
 use super::registry::{Registry, schema};
 use pyralog_simulated::*;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fs;
 
 const PLACE: &str = "syntax = \"proto3\";\npackage common;\nmessage Place { string city = 1; }\n";
@@ -76,9 +76,14 @@ fn files_are_read_as_people_save_them() {
 #[test]
 fn the_keys_of_a_compacted_log_keep_their_schema() {
     simulate(|| {
-        let cluster = Cluster::plan().start();
+        let cluster = Cluster::plan().pyramids(2).start();
+        // Just after its start, a node may count as down.
+        advance(SECOND);
         for (log, policy) in [("states", "compact"), ("events", "delete")] {
-            cluster.log(log).create(&[("cleanup.policy", policy)]);
+            let created = cluster
+                .log(log)
+                .create_with(&[("cleanup.policy", policy)], json!({ "partitions": 2 }));
+            assert_ne!(created.leader_of(0), created.leader_of(1), "no node leads the whole log");
             // An empty log has no keys yet.
             for field in ["a", "b"] {
                 cluster.register(&format!("{log}-key"), field);
