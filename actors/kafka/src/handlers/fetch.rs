@@ -16,6 +16,7 @@ mod pass;
 mod quota_turn;
 mod racks;
 mod read_ahead;
+mod read_positions;
 mod read_records;
 mod request;
 mod response;
@@ -36,6 +37,7 @@ use cold_reads::ColdReads;
 use pass::FetchPass;
 use racks::RackRouting;
 use read_ahead::ReadAhead;
+use read_positions::ReadPositions;
 use response::FetchResponse;
 use session::FetchSession;
 use std::time::Duration;
@@ -63,6 +65,7 @@ pub(crate) struct FetchState {
     ahead: ReadAhead,
     pub(crate) turn: QuotaTurn,
     watch: AppendWatch,
+    positions: ReadPositions,
     pub(crate) share_session: Option<ShareFetchSession>,
 }
 
@@ -70,7 +73,7 @@ pub(crate) async fn handle(
     context: &KafkaContext,
     addresses: ConnectionAddresses,
     request: &KafkaRequest,
-    FetchState { session, ahead, turn, watch, .. }: &mut FetchState,
+    FetchState { session, ahead, turn, watch, positions, .. }: &mut FetchState,
 ) -> Result<KafkaResponse, CloseReason> {
     let mut fetch = FetchRequest::read(request)?;
     let mut session = match session::apply(session, context, request, &mut fetch) {
@@ -113,7 +116,7 @@ pub(crate) async fn handle(
             request,
             (&fetch, logs),
             &routing,
-            (&mut cold, watch),
+            (&mut cold, watch, positions),
             ahead,
             response,
         )

@@ -4,6 +4,7 @@ use super::append_watch::AppendWatch;
 use super::cold_reads::ColdReads;
 use super::racks::RackRouting;
 use super::read_ahead::ReadAhead;
+use super::read_positions::ReadPositions;
 use super::read_records::{ReadMode, ends_in_skipped_records, read_records};
 use super::request::{FetchPartition, FetchRequest, ReadableLog};
 use super::response::FetchResponse;
@@ -59,7 +60,7 @@ impl<'a> FetchPass<'a> {
         request: &KafkaRequest,
         (fetch, logs): (&'a FetchRequest, Vec<ReadableLog<'_>>),
         routing: &RackRouting,
-        (cold, watch): (&mut ColdReads, &mut AppendWatch),
+        (cold, watch, positions): (&mut ColdReads, &mut AppendWatch, &mut ReadPositions),
         ahead: &'a mut ReadAhead,
         response: FetchResponse<'a>,
     ) -> FetchPass<'a> {
@@ -75,6 +76,7 @@ impl<'a> FetchPass<'a> {
         };
         for (topic, log) in fetch.topics.iter().zip(logs) {
             pass.response.start_topic(topic);
+            let mut positions = positions.of_log(context, &topic.key, &log);
             for partition in &topic.partitions {
                 let found = log.as_ref().map_err(|code| *code).and_then(|(log, records)| {
                     let id = partition_id(Some(log), partition.index);
@@ -82,9 +84,13 @@ impl<'a> FetchPass<'a> {
                 });
                 let cached =
                     found.ok().and_then(|(id, records)| watch.mark_seen(records, routing, id));
+                let is_outdated = positions
+                    .as_mut()
+                    .is_some_and(|it| it.take_outdated(context, partition, found));
                 let fetched = match cached
                     .filter(|cached| routing.keeps_client() && is_at_end(partition, cached))
                 {
+                    _ if is_outdated => FetchedPartition::failed(OFFSET_OUT_OF_RANGE),
                     watermarks @ Some(_) => {
                         FetchedPartition { watermarks, ..FetchedPartition::default() }
                     }
@@ -93,6 +99,9 @@ impl<'a> FetchPass<'a> {
                 pass.bytes += fetched.bytes;
                 pass.must_respond |= fetched.is_urgent();
                 let fetched = FetchedPartition { id: found.ok().map(|(id, _)| id), ..fetched };
+                if let Some(positions) = &mut positions {
+                    positions.note(context, partition, &fetched);
+                }
                 pass.response.add_partition(&topic.key, partition.index, fetched);
             }
             pass.response.end_topic();
