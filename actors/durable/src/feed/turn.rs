@@ -10,7 +10,7 @@ use crate::{ActorIdentity, DurableActors, DurableDecision, DurableTurn, RecordCa
 use bytes::Bytes;
 use pyralog_directory::{Directory, FeatureLevel};
 use pyralog_messaging::{BodyFormat, Envelope};
-use pyralog_model::{ApiError, ErrorCode, LogNumber, Offset, PartitionId};
+use pyralog_model::{ApiError, Durability, ErrorCode, LogNumber, Offset, PartitionId};
 use pyralog_shen::{LogMetadata, RecordReader};
 use std::sync::Arc;
 use std::time::Duration;
@@ -171,7 +171,21 @@ impl DurableActors {
             FeedCommand::AdvanceLastAttempt(position) => turn.last_attempt_at = Some(position),
             FeedCommand::Advance => {}
         }
-        let reader = turn.open().await?;
+        let (unchanged, reader) = (turn.feed.clone(), turn.open().await?);
+        // The offsets of a log in memory also jump at each restart.
+        if let Some(gap @ FeedGap::Removed(_)) = turn.gap()
+            && turn.log.settings.durability != Durability::Memory
+        {
+            let text = format!(
+                "{}; continue without them with `pyralog trigger reset NAME --partition {1} --to start`",
+                gap.describe(partition.partition.0),
+                partition.partition.0
+            );
+            let (fault, position) = (Some(FeedFault { text, may_pass: false }), unchanged.next);
+            turn.feed = unchanged;
+            let progress = FeedProgress { fault, position, ..FeedProgress::default() };
+            return turn.decide(progress).map(FeedStep::Decided);
+        }
         Ok(FeedStep::Read(Box::new((turn, reader))))
     }
 }
@@ -296,6 +310,7 @@ impl FeedTurn {
         let reader =
             resume(records, self.partition, Offset(self.feed.next), self.feed.epoch).await?;
         (self.first, self.end) = (reader.position().0, reader.watermarks().stable.0);
+        self.feed.next = self.position_after(self.first);
         self.from = self.feed.next.min(self.first);
         let history = history_of(records, self.partition, &reader, self.feed.epoch).await?;
         self.feed.epoch = history.epoch.filter(|_| view.directory().level() > FeatureLevel::FIRST);
@@ -304,6 +319,11 @@ impl FeedTurn {
             self.feed.extras.generation += 1;
         }
         Ok(self.reader(reader, None))
+    }
+
+    /// The position in a partition with this start. Records that were removed before the first commit are no loss.
+    fn position_after(&self, start: u64) -> u64 {
+        if self.committed.is_none() { self.feed.next.max(start) } else { self.feed.next }
     }
 
     /// A paused feed gets no record.
@@ -459,8 +479,9 @@ impl FeedTurn {
     }
 
     pub(super) async fn decide_without_records(mut self) -> Result<DurableDecision, ApiError> {
-        self.end =
-            self.actors.0.shen.records().offsets(&[self.partition]).await.remove(0)?.stable.0;
+        let offsets = self.actors.0.shen.records().offsets(&[self.partition]).await.remove(0)?;
+        self.end = offsets.stable.0;
+        self.feed.next = self.position_after(offsets.log_start.0);
         self.decide(FeedProgress::default())
     }
 

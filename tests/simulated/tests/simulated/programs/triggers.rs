@@ -159,6 +159,7 @@ fn records_that_retention_has_removed_are_reported_also_if_none_is_left() {
         );
         assert_eq!(client.status("t")["faults"], 1);
 
+        pyralog_tests::commands::run(client.0, &["trigger", "reset", "t/t", "--to", "start"]);
         produce(client, "in", &["again"]);
         wait_for_line(client, "it appends to its own input 'in'");
         node.stop();
