@@ -47,7 +47,7 @@ pub struct NodeActivity {
     pub commit_seconds: f64,
     /// The lag of the groups that the node coordinates. `None` if a part of it is unknown.
     pub group_lag: Option<u64>,
-    /// The free space of its disk. `None` if the disk does not answer.
+    /// The least free space among its disks. `None` if they do not answer.
     pub free_bytes: Option<u64>,
     /// The disk has no room for segments.
     pub disk_full: bool,

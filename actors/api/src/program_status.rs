@@ -1,7 +1,7 @@
 //! What operators see of programs. Nodes send these to each other, and the HTTP API returns them.
 
 use pyralog_batuta::{ProgramFault, ProgramSource, SourceDiagnostic};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// A program in the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +36,14 @@ pub struct ProgramStatus {
     pub sql_functions: Vec<String>,
     /// Each trigger in each partition of its log.
     pub triggers: Vec<TriggerStatus>,
+    /// The Pyramids that have not answered. The figures lack their parts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "only_from_json")]
+    pub silent_nodes: Vec<String>,
+}
+
+/// The part that one node sends to another has no such list, so it stays as earlier releases encode it.
+fn only_from_json<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
+    if input.is_human_readable() { Vec::deserialize(input) } else { Ok(Vec::new()) }
 }
 
 /// A trigger or a subscription in one partition of its log.
@@ -143,6 +151,9 @@ pub struct ProgramLogPage {
     pub lines: Vec<ProgramLogLine>,
     /// A request with this cursor returns only later lines.
     pub cursor: String,
+    /// The Pyramids that have not answered. Their lines are missing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub silent_nodes: Vec<String>,
 }
 
 /// The result of one input at a prompt.

@@ -87,6 +87,13 @@ pub struct SharePartition {
     pub problem: Option<String>,
 }
 
+impl SharePartition {
+    /// `locked` or `expired`, unless the partition is not available. They depend on its leader.
+    pub fn if_available(&self, count: u64) -> Option<u64> {
+        (self.waiting.is_some() || self.needs_reset).then_some(count)
+    }
+}
+
 /// The records that a share group will never offer after a reset or its deletion, although no worker has accepted them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiscardedRecords {

@@ -72,6 +72,10 @@ pub enum CallServiceId {
     ShareQueues = 36,
     /// Waits until one of these queues may have a record: `pyralog_shares`.
     ShareWaits = 37,
+    /// The offsets of a consumer group, with the counts of expired ones: `pyralog_groups`.
+    GroupOffsets = 38,
+    /// The consumer groups of a Pyramid that have lost unread records: `pyralog_groups`.
+    GroupLosses = 39,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

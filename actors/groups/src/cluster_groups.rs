@@ -9,11 +9,21 @@ use crate::protocol::{
     FetchOffsets, GroupDescription, GroupError, GroupState, GroupSummary, PartitionOffset,
 };
 use crate::{GROUPS_LOG, Groups};
-use futures::future::try_join_all;
-use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId};
+use futures::future::{join_all, try_join_all};
+use pyralog_model::{ApiError, Durability, ErrorCode, NodeNumber, PartitionId};
 use pyralog_shen::{Shen, Watermarks};
-use requests::{DescribeGroup, DescribedGroup, ListGroups, ListedGroups, ReserveName};
+use requests::{
+    DescribeGroup, DescribedGroup, ListGroups, ListOffsets, ListWarnings, ListedGroups, ReserveName,
+};
 use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::timeout;
+
+const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
+/// The groups of one node that the warnings name.
+const WARNINGS_MAX: usize = 8;
+const UNCHECKED: &str =
+    "some consumer groups are not checked for lost records, because a node does not answer";
 
 /// Reads consumer groups, wherever they are coordinated. Clones are cheap.
 #[derive(Debug, Clone)]
@@ -35,6 +45,9 @@ impl ClusterGroups {
         self.shen.answer(move |DescribeGroup(group)| describe_own(to_describe.clone(), group));
         let to_reserve = self.groups.clone();
         self.shen.answer(move |request| reserve_own(to_reserve.clone(), request));
+        let (to_fetch, to_warn) = (self.groups.clone(), self.groups.clone());
+        self.shen.answer(move |ListOffsets(group)| offsets_of_own(to_fetch.clone(), group));
+        self.shen.answer(move |ListWarnings| warnings_of_own(to_warn.clone()));
     }
 
     /// Reserves a name for a share group, or releases it.
@@ -108,8 +121,43 @@ impl ClusterGroups {
             let fetch = FetchOffsets { group: group.to_owned(), partitions: None };
             return self.groups.fetch(fetch).await;
         };
-        let offsets = self.details(node, group).await?.offsets.into_iter();
-        Ok(offsets.map(PartitionOffset::from).collect())
+        match self.shen.ask(node, ListOffsets(group.to_owned())).await {
+            Err(error) if is_earlier_release(&error) => {
+                let offsets = self.details(node, group).await?.offsets.into_iter();
+                Ok(offsets.map(PartitionOffset::from).collect())
+            }
+            offsets => offsets.flatten().map_err(group_error),
+        }
+    }
+
+    /// How many offsets a partition has removed before the group committed them. `None` without a committed
+    /// offset, and after a loss in a log in memory, whose offsets do not count records.
+    pub fn expired(&self, offset: &PartitionOffset, watermarks: Watermarks) -> Option<u64> {
+        let PartitionOffset { partition, committed, expired } = offset;
+        let more = expired.uncounted(committed.as_ref()?.offset, watermarks.log_start.0);
+        let is_unknown = (more > 0 || expired.end > 0)
+            && self.shen.view().log(&partition.topic)?.settings.durability == Durability::Memory;
+        (!is_unknown).then_some(expired.count.saturating_add(more))
+    }
+
+    /// What the status of the cluster must mention.
+    pub async fn warnings(&self) -> Vec<String> {
+        let (coordinators, here) = (self.groups.logs().coordinators(), self.shen.view().node());
+        let nodes =
+            BTreeSet::from_iter((0..coordinators).map(|it| self.node_of(it).unwrap_or(here)));
+        let ask = |node: NodeNumber| async move {
+            match node == here {
+                true => warnings_of_own(self.groups.clone()).await,
+                false => self.shen.ask(node, ListWarnings).await.flatten(),
+            }
+        };
+        let answers = join_all(nodes.into_iter().map(|node| timeout(WARNINGS_TIMEOUT, ask(node))));
+        let warnings = answers.await.into_iter().flat_map(|answer| match answer {
+            Ok(Ok(warnings)) => warnings,
+            Ok(Err(error)) if is_earlier_release(&error) => Vec::new(),
+            _ => vec![UNCHECKED.to_owned()],
+        });
+        BTreeSet::from_iter(warnings).into_iter().collect()
     }
 
     /// The offsets of partitions, each with the name of its log. `None` if a partition does not
@@ -172,6 +220,25 @@ async fn describe_own(groups: Groups, group: String) -> Result<DescribedGroup, A
     let offsets =
         groups.fetch(FetchOffsets { group, partitions: None }).await.map_err(api_error)?;
     Ok(DescribedGroup::new(description, offsets))
+}
+
+async fn offsets_of_own(groups: Groups, group: String) -> Result<Vec<PartitionOffset>, ApiError> {
+    groups.fetch(FetchOffsets { group, partitions: None }).await.map_err(api_error)
+}
+
+async fn warnings_of_own(groups: Groups) -> Result<Vec<String>, ApiError> {
+    let losses = groups.losses().await.map_err(api_error)?;
+    let named = losses.iter().take(WARNINGS_MAX).map(|(name, count)| {
+        format!(
+            "group '{}' had not read offsets that their logs have removed: {count}; add consumers, keep \
+             the records longer, or delete the group if it is not needed",
+            name.escape_debug()
+        )
+    });
+    let others = (losses.len() > WARNINGS_MAX).then(|| {
+        "more groups have lost unread offsets; see `expired` in sys.group_offsets".to_owned()
+    });
+    Ok(named.chain(others).collect())
 }
 
 async fn reserve_own(groups: Groups, request: ReserveName) -> Result<(), ApiError> {

@@ -79,7 +79,7 @@ pub enum CoordinatorMessage {
     LogLost,
     /// An append has ended; with the term of its coordinator and the offset of its first record.
     Appended(u64, Result<u64, FencedAppendError>),
-    /// Markers were written, or ids were leased; with the term of the coordinator that asked for it.
+    /// A task of the coordinator has ended; with the term of the coordinator that asked for it.
     Completed(u64, CoordinatorInput),
     /// A timer is due.
     Tick,

@@ -5,6 +5,7 @@ mod shen;
 
 use crate::log_catalog::LogCatalog;
 use crate::lost_offsets::EarlierLosses;
+use crate::protocol::{LogStarts, TopicPartition};
 use crate::record::EncodedGroupRecord;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
@@ -12,7 +13,7 @@ use pyralog_env::WallMillis;
 use pyralog_model::{ApiError, LogNumber, Offset, PartitionId};
 use pyralog_shen::{FencedAppendError, RetentionTime, SHARDS_DEFAULT};
 pub(crate) use shen::ShenLogs;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,6 +94,16 @@ pub trait GroupLogs: Debug + Send + Sync + 'static {
     /// This node's copy of the directory may lack some.
     fn earlier_losses(&self) -> BoxFuture<'_, Result<EarlierLosses, ApiError>> {
         Box::pin(async { Ok(EarlierLosses::default()) })
+    }
+
+    /// The starts of those partitions that are available.
+    fn log_starts(&self, _partitions: BTreeSet<TopicPartition>) -> BoxFuture<'_, LogStarts> {
+        Box::pin(async { LogStarts::new() })
+    }
+
+    /// True if the feature level allows the records that count expired offsets.
+    fn stores_expired_offsets(&self) -> bool {
+        false
     }
 
     /// How long the offsets of a deleted log are kept for its restore.

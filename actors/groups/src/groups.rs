@@ -1,6 +1,7 @@
 //! The handle through which other crates use consumer groups. It outlives the coordinators.
 
 mod consumer;
+mod losses;
 
 use crate::coordinator::CoordinatorArguments;
 use crate::coordinator_slot::{CoordinatorSlot, unavailable};
@@ -148,6 +149,7 @@ impl Groups {
     /// must check that the partitions exist.
     pub async fn commit(&self, commit: CommitOffsets) -> GroupResult<Vec<GroupResult<()>>> {
         self.ensure_coordinator(&commit.group).await?;
+        self.count_skipped(&commit).await;
         self.admit_commit(&commit).await?;
         let group = commit.group.clone();
         results(self.call(&group, GroupRequest::Commit(commit)).await?)
@@ -175,6 +177,7 @@ impl Groups {
         producer: i64,
         transaction: TransactionId,
     ) -> GroupResult<Vec<GroupResult<()>>> {
+        self.count_skipped(&commit).await;
         self.admit_commit(&commit).await?;
         let group = commit.group.clone();
         let request = GroupRequest::CommitInTransaction { commit, producer, transaction };
@@ -186,8 +189,7 @@ impl Groups {
         check_group_name(&fetch.group)?;
         if !self.log_exists()? {
             let partitions = fetch.partitions.unwrap_or_default().into_iter();
-            let uncommitted = |partition| PartitionOffset { partition, committed: None };
-            return Ok(partitions.map(uncommitted).collect());
+            return Ok(partitions.map(PartitionOffset::uncommitted).collect());
         }
         self.admit_fetch(&fetch).await?;
         let (group, fetch_all) = (fetch.group.clone(), fetch.partitions.is_none());

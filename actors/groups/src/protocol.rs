@@ -169,7 +169,7 @@ pub struct OffsetToCommit {
 }
 
 /// A committed offset.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommittedOffset {
     /// The next offset to read.
     pub offset: i64,
@@ -189,13 +189,58 @@ pub struct FetchOffsets {
 }
 
 /// The committed offset of a partition.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionOffset {
     /// The partition.
     pub partition: TopicPartition,
     /// The offset; `None` if there is none.
     pub committed: Option<CommittedOffset>,
+    /// The losses that the coordinator has stored.
+    pub expired: ExpiredOffsets,
 }
+
+impl PartitionOffset {
+    /// A partition without a committed offset.
+    pub fn uncommitted(partition: TopicPartition) -> PartitionOffset {
+        PartitionOffset { partition, committed: None, expired: ExpiredOffsets::default() }
+    }
+}
+
+/// The offsets that a partition has removed before a group committed them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpiredOffsets {
+    /// How many they are.
+    pub count: u64,
+    /// The offset after the last of them.
+    pub end: u64,
+    /// When the coordinator found the last of them, in milliseconds since 1970.
+    pub at_ms: i64,
+    /// The number of their log.
+    pub log: u64,
+}
+
+impl ExpiredOffsets {
+    /// The offsets between a committed offset and the start of its partition that `count` lacks.
+    pub fn uncounted(&self, committed: i64, start: u64) -> u64 {
+        u64::try_from(committed).map_or(0, |next| start.saturating_sub(next.max(self.end)))
+    }
+}
+
+/// The first offset of a partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LogStart {
+    /// The offset.
+    pub offset: u64,
+    /// The number of the log.
+    pub log: LogNumber,
+    /// The logs from which it was restored.
+    pub earlier_logs: Vec<LogNumber>,
+    /// The offsets of a log in memory jump at each restart, so they do not tell how many records are lost.
+    pub is_in_memory: bool,
+}
+
+/// The starts of some partitions.
+pub type LogStarts = std::collections::BTreeMap<TopicPartition, LogStart>;
 
 /// The state of a group, as Kafka defines it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -3,8 +3,9 @@
 //! ```text
 //!  key    version u16 ─ Group{group} │ Offset{group, topic, partition} │ Checkpoint{edge}
 //!                       │ ConsumerGroup{group} │ Consumer{group, member} │ Transaction
+//!                       │ Expired{group, topic, partition}
 //!  value  version u16 ─ the generation, the offset, the number of records, the epoch, or the member
-//!                       or a `TransactionRecord`
+//!                       or a `TransactionRecord`, or `ExpiredOffsets`
 //!         null: the group, the offset or the member is deleted
 //!
 //!  an offset   version 1: offset, epoch, metadata, time     version 2: and the number of its log
@@ -19,7 +20,7 @@ mod consumer;
 mod tests;
 mod transactions;
 
-use crate::protocol::{CommittedOffset, TopicPartition};
+use crate::protocol::{CommittedOffset, ExpiredOffsets, TopicPartition};
 pub use codec::{ByteString, EncodedGroupRecord, GroupRecordError};
 pub use consumer::{
     ClassicProfile, ConsumerProfile, PartitionEpochs, StoredConsumer, StoredConsumerGroup,
@@ -46,6 +47,15 @@ pub enum GroupRecord {
         partition: TopicPartition,
         /// The offset; `None` if it is deleted.
         value: Option<StoredOffset>,
+    },
+    /// A partition has removed offsets that a group had not read. The deletion of its offset deletes this too.
+    Expired {
+        /// The name of the group.
+        group: String,
+        /// The partition.
+        partition: TopicPartition,
+        /// All such offsets so far.
+        value: ExpiredOffsets,
     },
     /// A group has the type `consumer`. This deletes its generation.
     ConsumerGroup {
@@ -93,6 +103,7 @@ impl GroupRecord {
         match self {
             GroupRecord::Group { group, .. }
             | GroupRecord::Offset { group, .. }
+            | GroupRecord::Expired { group, .. }
             | GroupRecord::ConsumerGroup { group, .. }
             | GroupRecord::Transaction(TransactionRecord::Pending(group, ..))
             | GroupRecord::Consumer { group, .. } => Some(group),

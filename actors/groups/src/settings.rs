@@ -24,7 +24,7 @@ pub struct GroupSettings {
     pub consumer_heartbeat_interval: Duration,
     /// A member of the consumer protocol is removed after this time without a heartbeat.
     pub consumer_session_timeout: Duration,
-    /// How long the offsets of a group without members are kept.
+    /// How long a group without members keeps an offset after its log has removed that position.
     pub offsets_retention: Duration,
     /// The interval between searches for expired offsets.
     pub retention_check_interval: Duration,

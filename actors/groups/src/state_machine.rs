@@ -23,6 +23,7 @@ mod assignment;
 mod consumer;
 mod context;
 mod copied_offsets;
+mod expiry;
 mod group;
 mod input;
 mod loading;
@@ -80,6 +81,7 @@ impl GroupCoordinator {
             }
             CoordinatorInput::Catalog(catalog) => self.set_catalog(catalog),
             CoordinatorInput::LogsDeleted(logs) => self.delete_offsets_of_logs(&logs),
+            CoordinatorInput::LogStarts(starts) => self.note_first_losses(&starts),
             CoordinatorInput::MarkersWritten { name, transaction } => {
                 self.markers_written(&name, transaction)
             }
@@ -125,6 +127,14 @@ impl GroupCoordinator {
         match request {
             GroupRequest::ReserveName(name) => self.reserve_name(caller, &name),
             GroupRequest::ReleaseName(name) => self.release_name(caller, &name),
+            GroupRequest::CountExpired(group, starts) => {
+                self.store_losses(&group, &starts, |_, _| true);
+                self.context.respond(caller, Ok(GroupResponse::Done));
+            }
+            GroupRequest::ListPartitions => {
+                self.context.respond(caller, Ok(GroupResponse::Partitions(self.partitions())));
+            }
+            GroupRequest::ListLosses(starts) => self.list_losses(caller, &starts),
             GroupRequest::Join(join) => self.join(caller, join),
             GroupRequest::Sync(sync) => self.sync(caller, sync),
             GroupRequest::Heartbeat(heartbeat) => {

@@ -4,7 +4,7 @@
 pub(crate) mod aborts;
 mod transactions;
 
-use crate::protocol::TopicPartition;
+use crate::protocol::{ExpiredOffsets, TopicPartition};
 use crate::record::{
     GroupRecord, GroupRecordError, StoredConsumer, StoredConsumerGroup, StoredGeneration,
     StoredMember, StoredOffset,
@@ -35,6 +35,8 @@ pub struct StoredGroup {
     pub consumers: BTreeMap<String, StoredConsumer>,
     /// The committed offsets.
     pub offsets: BTreeMap<TopicPartition, StoredOffset>,
+    /// The losses of unread offsets. Each partition also has a committed offset.
+    pub expired: BTreeMap<TopicPartition, ExpiredOffsets>,
 }
 
 impl StoredGroup {
@@ -56,7 +58,12 @@ impl StoredGroup {
         let consumer_group = self
             .consumer_group
             .map(|value| GroupRecord::ConsumerGroup { group: group.to_owned(), value });
-        generation.chain(consumers).chain(consumer_group).chain(offsets)
+        let expired = self.expired.iter().map(move |(partition, value)| GroupRecord::Expired {
+            group: group.to_owned(),
+            partition: partition.clone(),
+            value: *value,
+        });
+        generation.chain(consumers).chain(consumer_group).chain(offsets).chain(expired)
     }
 
     fn record_count(&self) -> usize {
@@ -64,6 +71,7 @@ impl StoredGroup {
             + usize::from(self.consumer_group.is_some())
             + self.consumers.len()
             + self.offsets.len()
+            + self.expired.len()
     }
 }
 
@@ -95,9 +103,24 @@ impl StoredState {
                     Some(offset) => entry.offsets.insert(partition.clone(), offset),
                     None => entry.offsets.remove(partition),
                 };
+                let is_outdated = |expired: &ExpiredOffsets| {
+                    value.as_ref().is_none_or(|new| new.log.is_some_and(|log| log.0 > expired.log))
+                };
+                if entry.expired.get(partition).is_some_and(is_outdated) {
+                    entry.expired.remove(partition);
+                    self.bytes -= offset_bytes(partition, "");
+                }
                 let bytes = |offset: &StoredOffset| offset_bytes(partition, &offset.metadata);
                 self.count_bytes(previous.as_ref().map(bytes), value.as_ref().map(bytes));
                 self.remove_if_empty(group);
+            }
+            GroupRecord::Expired { group, partition, value } => {
+                if let Some(entry) = self.groups.get_mut(group)
+                    && entry.offsets.contains_key(partition)
+                    && entry.expired.insert(partition.clone(), *value).is_none()
+                {
+                    self.bytes += offset_bytes(partition, "");
+                }
             }
             GroupRecord::ConsumerGroup { group, value } => {
                 let entry = self.groups.entry(group.clone()).or_default();

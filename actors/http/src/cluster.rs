@@ -16,6 +16,7 @@ use pyralog_api::{
     NodeDescription, PlannerDescription,
 };
 use pyralog_directory::{NodeEntry, PropertyChange, Roles};
+use pyralog_groups::ClusterGroups;
 use pyralog_model::{CLUSTER_NAME, Operation, ResourceType};
 use pyralog_query::Queries;
 use pyralog_shen::Shen;
@@ -35,6 +36,9 @@ pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
     let late_tables = OptionFuture::from(context.queries.as_ref().map(Queries::late_tables));
     let mirror_warnings = OptionFuture::from(context.mirrors.as_ref().map(|it| it.warnings()));
     let share_warnings = OptionFuture::from(context.shares.as_ref().map(|it| it.warnings()));
+    let groups = context.groups.as_ref().zip(context.shen.as_ref());
+    let groups = groups.map(|(groups, shen)| ClusterGroups::new(groups, shen));
+    let group_warnings = OptionFuture::from(groups.as_ref().map(ClusterGroups::warnings));
     let registry_warning = OptionFuture::from(context.registry.as_ref().map(|it| it.warning()));
     let (
         partitions,
@@ -44,6 +48,7 @@ pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
         late_tables,
         mirror_warnings,
         share_warnings,
+        group_warnings,
         registry_warning,
         cut_off,
     ) = match &context.shen {
@@ -57,6 +62,7 @@ pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
                 late_tables,
                 mirror_warnings,
                 share_warnings,
+                group_warnings,
                 registry_warning,
                 context.pharaoh.pyramids_cut_off()
             )
@@ -73,6 +79,7 @@ pub async fn describe(context: HttpContext) -> Json<ClusterResponse> {
         .chain(late_tables)
         .chain(mirror_warnings)
         .chain(share_warnings)
+        .chain(group_warnings)
         .flatten()
         .chain(registry_warning.flatten());
     let days_left = context

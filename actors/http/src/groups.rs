@@ -23,8 +23,8 @@ use pyralog_api::{
     GroupDetails, GroupList, GroupListEntry, GroupMember, GroupOffset, ShareGroupDetails,
 };
 use pyralog_groups::{
-    ClusterGroups, CommittedOffset, DescribedMember, FetchOffsets, GroupDescription, GroupError,
-    GroupState, GroupSummary, Groups, PartitionOffset,
+    ClusterGroups, DescribedMember, FetchOffsets, GroupDescription, GroupError, GroupState,
+    GroupSummary, Groups, PartitionOffset, TopicPartition,
 };
 use pyralog_model::{ApiError, ErrorCode, ResourceType};
 use pyralog_shares::ShareSession;
@@ -165,44 +165,35 @@ fn list_entry(group: GroupSummary) -> GroupListEntry {
     }
 }
 
-/// A partition that the group has an offset for, or that a member reads.
-#[derive(Default)]
-struct GroupPartition {
-    committed: Option<CommittedOffset>,
-    member: Option<String>,
-}
-
 async fn group_details(
     context: &GroupContext,
     group: GroupDescription,
     offsets: Vec<PartitionOffset>,
 ) -> GroupDetails {
     let members: Vec<GroupMember> = group.members.into_iter().map(group_member).collect();
-    let mut partitions: BTreeMap<(String, u32), GroupPartition> = BTreeMap::new();
-    for PartitionOffset { partition, committed } in offsets {
-        let key = (partition.topic, partition.partition);
-        partitions.entry(key).or_default().committed = committed;
-    }
+    // The partitions that the group has an offset for, or that a member reads.
+    let mut partitions =
+        BTreeMap::from_iter(offsets.into_iter().map(|it| (it.partition.clone(), (it, None))));
     for member in &members {
         for assigned in &member.assigned {
-            for partition in &assigned.partitions {
-                let key = (assigned.log.clone(), *partition);
-                partitions.entry(key).or_default().member = Some(member.member.clone());
+            for &partition in &assigned.partitions {
+                let key = TopicPartition { topic: assigned.log.clone(), partition };
+                let uncommitted = (PartitionOffset::uncommitted(key.clone()), None);
+                partitions.entry(key).or_insert(uncommitted).1 = Some(member.member.clone());
             }
         }
     }
     let groups = ClusterGroups::new(&context.groups, &context.shen);
-    let names = partitions.keys().map(|(log, partition)| (log.as_str(), *partition));
-    let watermarks = groups.watermarks(names).await;
-    let offset =
-        |(((log, partition), entry), watermarks)| group_offset(log, partition, entry, watermarks);
+    let watermarks =
+        groups.watermarks(partitions.keys().map(|it| (it.topic.as_str(), it.partition))).await;
+    let offset = |((offset, member), watermarks)| group_offset(&groups, offset, member, watermarks);
     GroupDetails {
         summary: list_entry(group.summary),
         generation: group.generation,
         assignor: group.protocol,
         leader: group.leader,
         members,
-        offsets: partitions.into_iter().zip(watermarks).map(offset).collect(),
+        offsets: partitions.into_values().zip(watermarks).map(offset).collect(),
         share: None,
     }
 }
@@ -218,18 +209,20 @@ fn group_member(member: DescribedMember) -> GroupMember {
 }
 
 fn group_offset(
-    log: String,
-    partition: u32,
-    GroupPartition { committed, member }: GroupPartition,
+    groups: &ClusterGroups,
+    offset: PartitionOffset,
+    member: Option<String>,
     watermarks: Option<Watermarks>,
 ) -> GroupOffset {
-    let (committed, metadata) = match committed {
+    let expired = watermarks.and_then(|watermarks| groups.expired(&offset, watermarks));
+    let TopicPartition { topic: log, partition } = offset.partition;
+    let (committed, metadata) = match offset.committed {
         Some(committed) => (Some(committed.offset), committed.metadata),
         None => (None, String::new()),
     };
     let end = watermarks.map(|watermarks| watermarks.high.0);
     let lag = watermarks.zip(committed).map(|(watermarks, committed)| watermarks.lag(committed));
-    GroupOffset { log, partition, committed, metadata, end, lag, member }
+    GroupOffset { log, partition, committed, metadata, end, lag, expired, member }
 }
 
 fn http_error(group: &str, error: GroupError) -> HttpError {

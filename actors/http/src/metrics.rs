@@ -21,7 +21,10 @@ use pyralog_behaviour::TreeNode;
 use pyralog_groups::Transactions;
 use pyralog_model::PartitionId;
 use pyralog_pharaoh::{DirectoryCopyState, ObeliskRequest, ObeliskResponse};
+use pyralog_shen::Shen;
+use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -40,12 +43,10 @@ pub async fn metrics(context: HttpContext) -> Response {
         write_own_obelisk(&context, &mut page).await;
     }
     write_partitions(&context, &mut page);
-    if let Some(bytes) = free_bytes(&context).await {
-        let help = "Free bytes on the disk of the data directory.";
-        page.metrics(&[("pyralog_disk_free_bytes", "gauge", help, &bytes)]);
-    }
+    write_disks(&context, &mut page).await;
     replicas::write_replicas(&context, &mut page).await;
     lag::write_group_lags(&context, &mut page).await;
+    write_expired_of_triggers(&context, &mut page).await;
     write_transactions(&context, &mut page).await;
     context.mirrors.iter().for_each(|all| mirrors::write(all, &mut page));
     if let Some(shares) = &context.shares {
@@ -59,10 +60,33 @@ pub async fn metrics(context: HttpContext) -> Response {
     ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], page.0).into_response()
 }
 
-/// `None` on an Obelisk, and if the disk does not answer.
-pub async fn free_bytes(context: &HttpContext) -> Option<u64> {
-    let free_bytes = context.shen.as_ref()?.view().free_bytes_of_data_directory();
-    timeout(DISK_TIMEOUT, free_bytes).await.ok()?.ok()
+/// The folder and the free bytes of each disk that answers.
+pub async fn free_bytes(shen: &Shen) -> Vec<(PathBuf, u64)> {
+    let disks =
+        timeout(DISK_TIMEOUT, shen.view().own_disks()).await.into_iter().flatten().flatten();
+    disks.filter_map(|disk| Some((disk.path, disk.free_bytes?))).collect()
+}
+
+async fn write_disks(context: &HttpContext, page: &mut PrometheusPage) {
+    let (Some(shen), name) = (&context.shen, "pyralog_disk_free_bytes") else { return };
+    page.family(name, "gauge", "Free bytes on the disk with this folder.");
+    for (path, bytes) in free_bytes(shen).await {
+        page.value(name, &[("path", &path.to_string_lossy())], bytes);
+    }
+}
+
+async fn write_expired_of_triggers(context: &HttpContext, page: &mut PrometheusPage) {
+    let (Some(durable), name) = (&context.durable, "pyralog_trigger_expired") else { return };
+    let (statuses, mut sums) = (durable.own_feed_statuses(), BTreeMap::new());
+    let counts = durable.expired_offsets(&statuses).await;
+    for (status, count) in statuses.iter().zip(counts) {
+        let sum = sums.entry(status.full_name()).or_insert(Some(0_u64));
+        *sum = sum.zip(count).map(|(sum, count)| sum + count);
+    }
+    page.family(name, "gauge", "Offsets that the log has removed before the trigger read them.");
+    for (trigger, sum) in sums {
+        sum.into_iter().for_each(|sum| page.value(name, &[("trigger", &trigger)], sum));
+    }
 }
 
 #[rustfmt::skip]

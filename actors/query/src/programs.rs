@@ -77,8 +77,6 @@ pub enum ProgramTable {
     Programs,
     /// `sys.processes`.
     Processes,
-    /// `sys.triggers`.
-    Triggers,
 }
 
 /// The programs of the cluster, as SQL sees them.

@@ -99,8 +99,9 @@ fn describe(group: &GroupDetails) -> String {
         text = text + "\n\n" + &table(&header, &[], group.members.iter().map(member_row));
     }
     if !group.offsets.is_empty() {
-        let header = ["log", "partition", "committed", "end", "lag", "member"];
-        text = text + "\n\n" + &table(&header, &[1, 2, 3, 4], group.offsets.iter().map(offset_row));
+        let header = ["log", "partition", "committed", "end", "lag", "expired", "member"];
+        text =
+            text + "\n\n" + &table(&header, &[1, 2, 3, 4, 5], group.offsets.iter().map(offset_row));
     }
     group.share.iter().flat_map(share::describe).fold(text, |text, part| text + "\n\n" + &part)
 }
@@ -122,8 +123,16 @@ fn summary_line(group: &GroupDetails) -> String {
     if !group.assignor.is_empty() {
         line.push_str(&format!(", assignor {}", group.assignor));
     }
-    let lags = group.offsets.iter().filter_map(|offset| offset.lag);
-    line + &format!(", lag {}", lags.sum::<u64>())
+    let committed = || group.offsets.iter().filter(|offset| offset.committed.is_some());
+    let lag: Option<u64> = committed().map(|offset| offset.lag).sum();
+    line.push_str(&format!(", lag {}", or_dash(lag)));
+    let expired = committed().filter_map(|offset| offset.expired).fold(0, u64::saturating_add);
+    if expired > 0 {
+        let bound =
+            if committed().any(|offset| offset.expired.is_none()) { " or more" } else { "" };
+        line.push_str(&format!(", expired {expired}{bound}"));
+    }
+    line
 }
 
 fn member_row(member: &GroupMember) -> Vec<String> {
@@ -152,6 +161,7 @@ fn offset_row(offset: &GroupOffset) -> Vec<String> {
         or_dash(offset.committed),
         or_dash(offset.end),
         or_dash(offset.lag),
+        or_dash(offset.expired),
         or_dash(offset.member.as_ref()),
     ]
 }

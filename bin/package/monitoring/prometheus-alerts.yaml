@@ -56,14 +56,14 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full."
+          summary: "A disk of {{ $labels.instance }} is full."
           description: "Make room, or lower the retention of a log. See docs/disk-full.md."
       - alert: PyralogDiskFillsUp
         expr: predict_linear(pyralog_disk_free_bytes[1h], 6 * 3600) < 0
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "The disk of {{ $labels.instance }} will be full within six hours."
+          summary: "The disk with {{ $labels.path }} on {{ $labels.instance }} will be full within six hours."
           description: "Lower the retention of a log, or add a Pyramid."
       - alert: PyralogDataDamaged
         expr: pyralog_partitions_damaged > 0 or increase(pyralog_scrub_damages_total[1h]) > 0
@@ -79,6 +79,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot upload to the bucket."
           description: "`pyralog backup status` names the cause."
+      - alert: PyralogUnreadRecordsRemoved
+        expr: max without (instance) (pyralog_consumer_group_expired_total) > 0 unless max without (instance) (pyralog_consumer_group_expired_total) <= max without (instance) (max_over_time(pyralog_consumer_group_expired_total[1h] offset 1d))
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The log {{ $labels.log }} has removed records that the group {{ $labels.group }} had not read."
+          description: "`pyralog group describe` counts them. Add consumers, or keep the records longer."
+      - alert: PyralogGroupsNotMeasured
+        expr: pyralog_consumer_group_lag_complete == 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not report the lag and the losses of all its groups."
+          description: "The table sys.group_offsets has all of them. Delete the groups that are not needed."
       - alert: PyralogTriggerStopped
         expr: pyralog_trigger_stopped > 0
         for: 5m

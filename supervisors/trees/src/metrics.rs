@@ -93,13 +93,14 @@ fn write_durable(durable: &DurableMetrics, page: &mut PrometheusPage) {
 #[rustfmt::skip]
 fn write_triggers(durable: &DurableActors, page: &mut PrometheusPage) {
     let triggers = durable.feed_metrics();
-    let mut write = |family, kind, help, value: fn(&FeedMetrics) -> u64| {
+    let mut write = |family, kind, help, value: fn(&FeedMetrics) -> Option<u64>| {
         page.family(family, kind, help);
-        triggers.iter().for_each(|(name, metrics)| page.value(family, &[("trigger", name)], value(metrics)));
+        let known = triggers.iter().filter_map(|(name, metrics)| Some((name, value(metrics)?)));
+        known.for_each(|(name, value)| page.value(family, &[("trigger", name)], value));
     };
     write("pyralog_trigger_lag", "gauge", "Offsets that a trigger or subscription has not processed, in the partitions that this node runs.", |it| it.lag);
-    write("pyralog_trigger_stopped", "gauge", "Partitions in which it has stopped at a record.", |it| it.stopped);
-    write("pyralog_trigger_skipped_total", "counter", "Records that it has copied to its dead-letter log.", |it| it.skipped);
+    write("pyralog_trigger_stopped", "gauge", "Partitions in which it has stopped at a record.", |it| Some(it.stopped));
+    write("pyralog_trigger_skipped_total", "counter", "Records that it has copied to its dead-letter log.", |it| Some(it.skipped));
 }
 
 #[rustfmt::skip]

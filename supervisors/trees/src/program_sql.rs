@@ -3,13 +3,14 @@
 use futures::future::BoxFuture;
 use pyralog_model::{ApiError, ErrorCode};
 use pyralog_programs::{
-    ProgramQueries, ProgramQuery, ProgramSqlFunction, Programs, SqlFunctionType, Value,
+    ProgramQueries, ProgramQuery, ProgramSqlFunction, ProgramStatus, Programs, SqlFunctionType,
+    Value,
 };
 use pyralog_query::{
     CollectedRows, ProgramFunction, ProgramFunctionCalls, ProgramFunctions, ProgramTable, Queries,
     RunOptions, SqlScalar, SqlScalarType,
 };
-use serde::Serialize;
+use serde_json::json;
 use std::sync::Arc;
 
 /// Runs the queries of programs.
@@ -53,20 +54,30 @@ impl ProgramFunctions for ProgramsInSql {
         &self,
         table: ProgramTable,
     ) -> BoxFuture<'static, Result<Vec<serde_json::Value>, ApiError>> {
-        fn objects(rows: impl IntoIterator<Item = impl Serialize>) -> Vec<serde_json::Value> {
-            rows.into_iter().map(|row| serde_json::json!(row)).collect()
-        }
         let programs = self.0.clone();
         Box::pin(async move {
             Ok(match table {
-                ProgramTable::Programs => objects(programs.list().await?),
-                ProgramTable::Processes => objects(programs.processes().await?),
-                ProgramTable::Triggers => {
-                    objects(programs.list().await?.into_iter().flat_map(|it| it.triggers))
+                ProgramTable::Programs => programs.list().await?.iter().map(program_row).collect(),
+                ProgramTable::Processes => {
+                    let (processes, silent) = programs.processes().await?;
+                    let unknown = silent
+                        .iter()
+                        .map(|(program, node)| json!({ "program": program, "node": node }));
+                    processes.iter().map(|process| json!(process)).chain(unknown).collect()
                 }
             })
         })
     }
+}
+
+fn program_row(status: &ProgramStatus) -> serde_json::Value {
+    let mut row = json!(status);
+    if !status.silent_nodes.is_empty() {
+        for sum in ["processes", "memory_bytes", "faults"] {
+            row[sum] = serde_json::Value::Null;
+        }
+    }
+    row
 }
 
 struct FunctionInSql(ProgramSqlFunction);

@@ -32,7 +32,12 @@ async fn rows(session: ShareSession, table: ShareTable) -> Result<Vec<Value>, Ap
             ShareTable::Members => rows.extend(group.members.iter().map(
                 |it| json!({"member": it.member, "client": it.client_id, "host": it.client_host}),
             )),
-            _ => rows.extend(group.partitions.iter().map(|it| json!(it))),
+            _ => rows.extend(group.partitions.iter().map(|partition| {
+                let mut row = json!(partition);
+                row["locked"] = json!(partition.if_available(partition.locked));
+                row["expired"] = json!(partition.if_available(partition.expired));
+                row
+            })),
         }
         rows[first..].iter_mut().for_each(|row| row["group_name"] = json!(group.name));
     }

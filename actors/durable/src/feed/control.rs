@@ -7,17 +7,18 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_api::TriggerStatus;
 use pyralog_messaging::{BodyFormat, Envelope};
-use pyralog_model::{ApiError, ErrorCode, LogNumber, PartitionId};
+use pyralog_model::{ApiError, Durability, ErrorCode, LogNumber, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// A command waits for the running decision of its partition.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(25);
 /// The time in which a partition must answer before an order is given to several.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 const CONCURRENT_COMMANDS: usize = 16;
 
 /// An order for a trigger or a subscription. Each partition commits it between two records.
@@ -186,6 +187,23 @@ impl DurableActors {
         let reported = reports.into_values().flat_map(|report| report.partitions);
         statuses.extend(reported.map(|status| ((status.full_name(), status.partition), status)));
         statuses.into_values().collect()
+    }
+
+    /// For each status, the offsets that its log has removed before they were processed. `None` if that is unknown.
+    pub async fn expired_offsets(&self, statuses: &[TriggerStatus]) -> Vec<Option<u64>> {
+        let logs =
+            Vec::from_iter(statuses.iter().map(|status| self.0.shen.view().log(&status.log)));
+        let ids = Vec::from_iter(statuses.iter().zip(&logs).filter_map(|(status, log)| {
+            Some(PartitionId::new(log.as_ref()?.number.0, status.partition))
+        }));
+        let found = timeout(LOOKUP_TIMEOUT, self.0.shen.records().offsets(&ids)).await;
+        let mut found = found.unwrap_or_default().into_iter();
+        let expired = statuses.iter().zip(logs).map(|(status, log)| {
+            let (durability, start) = (log?.settings.durability, found.next()?.ok()?.log_start);
+            let count = start.0.saturating_sub(status.next_offset?);
+            (count == 0 || durability != Durability::Memory).then_some(count)
+        });
+        expired.collect()
     }
 
     fn leader_name(&self, feed: &FeedListing, partition: u32) -> Option<String> {

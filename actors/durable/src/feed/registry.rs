@@ -23,8 +23,8 @@ pub(crate) struct FeedListing {
 /// The partitions of a trigger or a subscription that this node runs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct FeedMetrics {
-    /// The offsets between their positions and their ends.
-    pub lag: u64,
+    /// The offsets between their positions and their ends. `None` if one of them is unknown.
+    pub lag: Option<u64>,
     /// How many of them have stopped at a record.
     pub stopped: u64,
     /// The records that they have skipped since the node started.
@@ -151,12 +151,12 @@ impl DurableActors {
             (self.0.feeds.describe(), lock(&self.0.feeds.skipped).clone());
         let new = |name: String| {
             let skipped = skipped.get(&name).copied().unwrap_or(0);
-            (name, FeedMetrics { skipped, ..FeedMetrics::default() })
+            (name, FeedMetrics { lag: Some(0), stopped: 0, skipped })
         };
         let mut all: BTreeMap<_, _> = feeds.iter().map(FeedListing::full_name).map(new).collect();
         for status in statuses {
             let metrics = all.entry(status.full_name()).or_default();
-            metrics.lag += status.lag.unwrap_or(0);
+            metrics.lag = metrics.lag.zip(status.lag).map(|(sum, lag)| sum + lag);
             metrics.stopped += u64::from(status.state == "stopped");
         }
         all

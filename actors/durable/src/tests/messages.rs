@@ -286,6 +286,17 @@ async fn a_subscription_keeps_its_position_and_follows_orders() {
         node.actors.control_feed("all", Some(0), order).await.unwrap();
     }
     assert_eq!(node.notes("all", 5).await, [1, 2, 4, 4, 5]);
+
+    node.actors.control_feed("all", None, FeedControl::Pause).await.unwrap();
+    node.order("writer", Order::Write(6..7)).await;
+    assert_eq!(node.notes("new", 2).await, [5, 6]);
+    let id = PartitionId::new(node.shen.view().log("in").unwrap().number.0, 0);
+    node.shen.records().delete_records(id, Offset(6)).await.unwrap();
+    node.actors.control_feed("all", None, FeedControl::Resume).await.unwrap();
+    let has_stopped = async || node.actors.feed_statuses().await[0].state == "stopped";
+    eventually("the stop at the removed record", has_stopped).await;
+    let statuses = node.actors.feed_statuses().await;
+    assert_eq!(node.actors.expired_offsets(&statuses[..1]).await, [Some(1)]);
     node.kill().await;
 }
 

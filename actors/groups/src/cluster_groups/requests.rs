@@ -33,6 +33,24 @@ impl NodeRequest for DescribeGroup {
     type Response = Result<DescribedGroup, ApiError>;
 }
 
+/// Asks the coordinator of the group with this name for its offsets and their losses.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ListOffsets(pub(super) String);
+
+impl NodeRequest for ListOffsets {
+    const SERVICE: CallServiceId = CallServiceId::GroupOffsets;
+    type Response = Result<Vec<PartitionOffset>, ApiError>;
+}
+
+/// Asks a node for the warnings about its groups.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ListWarnings;
+
+impl NodeRequest for ListWarnings {
+    const SERVICE: CallServiceId = CallServiceId::GroupLosses;
+    type Response = Result<Vec<String>, ApiError>;
+}
+
 /// Reserves the name of a share group, or releases it.
 #[derive(Serialize, Deserialize)]
 pub(super) struct ReserveName {
@@ -107,7 +125,7 @@ impl DescribedGroup {
         let member = |DescribedMember { member, instance, client_id, client_host, .. }| {
             GroupMember { member, instance, client_id, client_host }
         };
-        let offset = |PartitionOffset { partition, committed }| GroupOffset {
+        let offset = |PartitionOffset { partition, committed, .. }| GroupOffset {
             log: partition.topic,
             partition: partition.partition,
             committed: committed.as_ref().map(|committed| committed.offset),
@@ -170,6 +188,7 @@ impl From<GroupOffset> for PartitionOffset {
         let GroupOffset { log, partition, committed, metadata } = offset;
         let committed =
             committed.map(|offset| CommittedOffset { offset, leader_epoch: -1, metadata });
-        PartitionOffset { partition: TopicPartition { topic: log, partition }, committed }
+        let partition = TopicPartition { topic: log, partition };
+        PartitionOffset { committed, ..PartitionOffset::uncommitted(partition) }
     }
 }

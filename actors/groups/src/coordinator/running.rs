@@ -35,7 +35,9 @@ pub(super) struct RunningCoordinator {
     /// The deleted logs that still have offsets, and since when this coordinator has missed them.
     missing_since: BTreeMap<LogNumber, MonotonicTime>,
     next_tick: Option<NextTick>,
-    /// These send markers and lease ids. The next coordinator repeats what they leave undone.
+    /// When the starts of the partitions are looked up next.
+    next_lookup: MonotonicTime,
+    /// These send markers, lease ids and look up log starts. The next coordinator repeats what they leave undone.
     tasks: JoinSet<()>,
 }
 
@@ -76,6 +78,7 @@ impl RunningCoordinator {
             log_numbers: LogNumbers::default(),
             missing_since: BTreeMap::new(),
             next_tick: None,
+            next_lookup: now.monotonic + settings.retention_check_interval,
             tasks: JoinSet::new(),
         };
         running.start_append();
@@ -108,6 +111,14 @@ impl RunningCoordinator {
 
     pub(super) fn tick(&mut self) {
         self.next_tick = None;
+        let (now, logs) = (self.arguments.clock.monotonic(), Arc::clone(&self.arguments.logs));
+        if now >= self.next_lookup && logs.stores_expired_offsets() {
+            self.next_lookup = now + self.arguments.settings.retention_check_interval;
+            let partitions = self.state_machine.partitions();
+            self.start_task(|_| async move {
+                CoordinatorInput::LogStarts(logs.log_starts(partitions).await)
+            });
+        }
         self.step(CoordinatorInput::Tick);
     }
 
@@ -203,6 +214,10 @@ impl RunningCoordinator {
                 CoordinatorEffect::ReportTimeout(name) => tracing::warn!(
                     transactional_id = ?name,
                     "a transaction has timed out and is aborted; restart its producer if that hangs"
+                ),
+                CoordinatorEffect::ReportEviction(name) => tracing::warn!(
+                    group = ?name,
+                    "an idle group and its offsets are deleted, because its coordinator is nearly full"
                 ),
                 CoordinatorEffect::LeaseIds(last) => self.start_task(|transactions| async move {
                     CoordinatorInput::IdsLeased(transactions.lease_ids(&last).await)

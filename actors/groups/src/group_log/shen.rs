@@ -3,6 +3,7 @@
 use super::{GROUPS_LOG, GroupLog, GroupLogs, LogNumbers};
 use crate::log_catalog::{AssignableLog, LogCatalog, TopicId};
 use crate::lost_offsets::EarlierLosses;
+use crate::protocol::{LogStart, LogStarts, TopicPartition};
 use crate::record::EncodedGroupRecord;
 use bytes::Bytes;
 use futures::FutureExt;
@@ -11,12 +12,13 @@ use pyralog_behaviour::{ChildSpec, SupervisorSpec};
 use pyralog_directory::{Directory, FeatureLevel};
 use pyralog_env::WallMillis;
 use pyralog_model::{
-    ApiError, BatchBuilder, ErrorCode, LogNumber, LogSettings, Offset, PartitionId,
+    ApiError, BatchBuilder, Durability, ErrorCode, LogNumber, LogSettings, Offset, PartitionId,
 };
 use pyralog_shen::{
     FencedAppendError, InternalLog, LedPartition, RetentionTime, SHARDS_DEFAULT, Shen,
     VisibleRecord,
 };
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -26,6 +28,8 @@ use tokio::task::JoinHandle;
 const BATCH_BYTES: usize = 512 << 10;
 /// The size at which a segment is sealed. Small segments are deleted soon after a checkpoint.
 const SEGMENT_BYTES: u64 = 16 << 20;
+/// The level that adds the records that count expired offsets.
+const EXPIRED_OFFSETS_LEVEL: FeatureLevel = FeatureLevel(8);
 
 #[derive(Debug)]
 pub(crate) struct ShenLogs {
@@ -117,6 +121,37 @@ impl GroupLogs for ShenLogs {
             self.shen.view().wait_for_missed_changes().await?;
             Ok(EarlierLosses::of(&self.shen.view().directory()))
         })
+    }
+
+    fn log_starts(&self, partitions: BTreeSet<TopicPartition>) -> BoxFuture<'_, LogStarts> {
+        Box::pin(async move {
+            let (mut ids, mut found) = (Vec::new(), Vec::new());
+            for partition in partitions {
+                let Some(log) = self.shen.view().log(&partition.topic) else { continue };
+                if partition.partition < log.partitions {
+                    ids.push(PartitionId::new(log.number.0, partition.partition));
+                    found.push((partition, log.settings.durability == Durability::Memory));
+                }
+            }
+            let offsets = self.shen.for_all_nodes().records().offsets(&ids).await;
+            let (directory, mut starts) = (self.shen.view().directory(), LogStarts::new());
+            for (((partition, is_in_memory), id), offsets) in
+                found.into_iter().zip(ids).zip(offsets)
+            {
+                let Ok(offsets) = offsets else { continue };
+                let earlier_logs = directory.earlier_logs(id).map(|(log, _)| log).collect();
+                let offset = offsets.log_start.0;
+                starts.insert(
+                    partition,
+                    LogStart { offset, log: id.log, earlier_logs, is_in_memory },
+                );
+            }
+            starts
+        })
+    }
+
+    fn stores_expired_offsets(&self) -> bool {
+        self.shen.view().directory().level() >= EXPIRED_OFFSETS_LEVEL
     }
 
     fn deleted_log_retention(&self) -> Duration {

@@ -49,6 +49,7 @@ enum Key<'a> {
     ConsumerGroup { group: &'a str },
     Consumer { group: &'a str, member: &'a str },
     Transaction,
+    Expired { group: &'a str, topic: &'a str, partition: u32 },
 }
 
 /// The fields of an offset in version 1: offset, leader epoch, metadata, time.
@@ -72,6 +73,10 @@ impl GroupRecord {
                 let TopicPartition { topic, partition } = partition;
                 let key = Key::Offset { group, topic, partition: *partition };
                 (key, value.as_ref().map(encode_offset))
+            }
+            GroupRecord::Expired { group, partition, value } => {
+                let TopicPartition { topic, partition } = partition;
+                (Key::Expired { group, topic, partition: *partition }, Some(encode(value)))
             }
             GroupRecord::ConsumerGroup { group, value } => {
                 (Key::ConsumerGroup { group }, Some(encode(value)))
@@ -106,6 +111,11 @@ impl GroupRecord {
                 let value = value.map(decode_offset).transpose()?;
                 let partition = TopicPartition { topic: topic.to_owned(), partition };
                 GroupRecord::Offset { group: group.to_owned(), partition, value }
+            }
+            Key::Expired { group, topic, partition } => {
+                let value = decode_owned(value.unwrap_or_default(), "count of expired offsets")?;
+                let partition = TopicPartition { topic: topic.to_owned(), partition };
+                GroupRecord::Expired { group: group.to_owned(), partition, value }
             }
             Key::ConsumerGroup { group } => {
                 let value = decode_owned(value.unwrap_or_default(), "consumer group")?;

@@ -92,7 +92,7 @@ fn transaction() -> GroupRecord {
     GroupRecord::Transaction(TransactionRecord::Transaction("t".into(), Some(Box::new(stored))))
 }
 
-fn all_records() -> [GroupRecord; 16] {
+fn all_records() -> [GroupRecord; 17] {
     let pending =
         |change| GroupRecord::Transaction(TransactionRecord::Pending("g".into(), 3, change));
     let partition = TopicPartition { topic: "l".into(), partition: 8 };
@@ -124,8 +124,13 @@ fn all_records() -> [GroupRecord; 16] {
         })),
         pending(PendingChange::Add(TransactionId(11), [(partition.clone(), sent)].into())),
         pending(PendingChange::End(TransactionId(11), Commit, 5)),
-        pending(PendingChange::Supersede(vec![partition])),
+        pending(PendingChange::Supersede(vec![partition.clone()])),
         pending(PendingChange::Expire),
+        GroupRecord::Expired {
+            group: "g".into(),
+            partition,
+            value: ExpiredOffsets { count: 3, end: 9, at_ms: 4, log: 7 },
+        },
     ]
 }
 
@@ -164,6 +169,7 @@ fn the_encoding_does_not_change() {
         ("0105", Some("0102016706010b010a")),
         ("0105", Some("01020167060201016c08")),
         ("0105", Some("010201670603")),
+        ("01060167016c08", Some("0103090807")),
     ];
     for (record, (key, value)) in all_records().iter().zip(expected) {
         let encoded = record.encode();

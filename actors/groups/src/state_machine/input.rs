@@ -6,7 +6,7 @@ use crate::record::{GroupRecord, StoredOffset};
 use pyralog_env::MonotonicTime;
 use pyralog_model::{IdBlocks, LogNumber, TransactionId, TransactionMarker};
 use pyralog_shen::RetentionTime;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Identifies a request. Each gets one response.
@@ -74,6 +74,12 @@ pub enum GroupRequest {
     ReserveName(String),
     /// The response is `Done`, or `NotFound` if the name was not reserved.
     ReleaseName(String),
+    /// Stores how many offsets before these starts a group has not read. The response is `Done`, at once.
+    CountExpired(String, LogStarts),
+    /// The response is `Partitions`.
+    ListPartitions,
+    /// The response is `Losses`.
+    ListLosses(Arc<LogStarts>),
 }
 
 impl GroupRequest {
@@ -87,6 +93,7 @@ impl GroupRequest {
             GroupRequest::Join(_)
                 | GroupRequest::Commit(_)
                 | GroupRequest::CopyOffsets(_)
+                | GroupRequest::CountExpired(..)
                 | GroupRequest::CommitInTransaction { .. }
                 | GroupRequest::Transaction(TransactionRequest::Producer(_))
                 | GroupRequest::Delete(_)
@@ -120,6 +127,10 @@ pub enum GroupResponse {
     ConsumersDescribed(ConsumerGroupDescription),
     /// The result of a request about transactions.
     Transaction(TransactionResult),
+    /// The partitions in which a group has an offset.
+    Partitions(BTreeSet<TopicPartition>),
+    /// The groups that have lost unread offsets lately, or have not gone on since then, with the count.
+    Losses(BTreeMap<String, u64>),
 }
 
 /// The stored offset of a partition.
@@ -130,6 +141,8 @@ pub struct OffsetLookup {
     /// The offset; `None` if there is none. It may belong to a deleted log of the same name, and
     /// must not be returned to clients then.
     pub stored: Option<StoredOffset>,
+    /// The stored losses.
+    pub expired: ExpiredOffsets,
 }
 
 impl OffsetLookup {
@@ -137,7 +150,7 @@ impl OffsetLookup {
     pub fn into_offset(self, log: Option<LogNumber>) -> PartitionOffset {
         let stored = self.stored.filter(|offset| offset.is_of(log));
         let committed = stored.map(StoredOffset::into_committed);
-        PartitionOffset { partition: self.partition, committed }
+        PartitionOffset { partition: self.partition, committed, expired: self.expired }
     }
 }
 
@@ -166,6 +179,8 @@ pub enum CoordinatorInput {
     },
     /// These logs were deleted. New logs may have their names already.
     LogsDeleted(BTreeSet<LogIdentity>),
+    /// The starts of partitions, after a periodic lookup.
+    LogStarts(LogStarts),
     /// The current logs. It must be the first input if there are groups of the type `consumer`.
     Catalog(Arc<LogCatalog>),
     /// All participants have committed the marker of `SendMarkers`.
@@ -209,4 +224,6 @@ pub enum CoordinatorEffect {
     LeaseIds(IdBlocks),
     /// Tell the operator that the transaction with this transactional id has timed out.
     ReportTimeout(String),
+    /// Tell the operator that this idle group is deleted, because the coordinator needs the room.
+    ReportEviction(String),
 }

@@ -135,7 +135,8 @@ impl GroupCoordinator {
         });
         let lookup = |partition| {
             let stored = stored_offset(&partition);
-            OffsetLookup { partition, stored }
+            let expired = group.and_then(|group| group.expired.get(&partition).copied());
+            OffsetLookup { partition, stored, expired: expired.unwrap_or_default() }
         };
         let found = partitions.into_iter().map(lookup).collect();
         self.context.respond(caller, Ok(GroupResponse::Fetched(found)));

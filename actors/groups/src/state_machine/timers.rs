@@ -2,11 +2,9 @@
 //! are deleted.
 
 use super::GroupCoordinator;
-use super::admin::deleted_offset;
-use super::context::{AfterWrite, CoordinatorContext};
+use super::context::CoordinatorContext;
 use super::group::Group;
 use crate::mutation::GroupMutation;
-use crate::record::GroupRecord;
 use pyralog_env::MonotonicTime;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -140,40 +138,6 @@ impl GroupCoordinator {
             }
             Timer::ResumeTransactions => self.resume_transactions(),
             Timer::Transaction(name) => self.advance_transaction(&name),
-        }
-    }
-
-    /// Deletes the expired offsets of groups without members, and groups that have nothing left.
-    fn delete_expired_offsets(&mut self) {
-        let interval = self.context.settings.retention_check_interval;
-        self.context.set_timer(Timer::Retention, interval);
-        let idle = self.groups.values().filter(|group| group.is_idle() && !group.is_reserved());
-        let idle: Vec<(String, i64)> = idle.map(|g| (g.name.clone(), g.since.0)).collect();
-        for (name, since_ms) in idle {
-            self.expire_group(&name, since_ms);
-        }
-    }
-
-    /// Deletes the expired offsets of a group that is empty since `since_ms`.
-    fn expire_group(&mut self, name: &str, since_ms: i64) {
-        if self.context.last_pending_write(name).is_some() {
-            return;
-        }
-        let Some(group) = self.stored.group(name) else {
-            self.groups.remove(name);
-            return;
-        };
-        let oldest = self.context.expiry_cutoff_ms(self.context.settings.offsets_retention);
-        let expired =
-            group.offsets.iter().filter(|(_, offset)| offset.at_ms.max(since_ms) <= oldest);
-        let expired: Vec<_> = expired.map(|(partition, _)| partition.clone()).collect();
-        if expired.len() == group.offsets.len() {
-            return self.write_deletion(name, None);
-        }
-        if !expired.is_empty() {
-            let records: Vec<GroupRecord> =
-                expired.into_iter().map(|partition| deleted_offset(name, partition)).collect();
-            self.context.write(records, AfterWrite::Nothing);
         }
     }
 }

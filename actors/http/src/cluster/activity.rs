@@ -74,7 +74,7 @@ async fn ask(context: &LogContext, node: &NodeDescription) -> Option<NodeActivit
 async fn of_this_node(context: &LogContext) -> NodeActivity {
     let (group_lag, free_bytes) = tokio::join!(
         timeout(LAG_TIMEOUT, metrics::total_lag(context)),
-        metrics::free_bytes(context)
+        metrics::free_bytes(&context.shen)
     );
     let (mut led, mut records) = (DefaultHasher::new(), 0);
     let view = context.shen.view();
@@ -98,7 +98,7 @@ async fn of_this_node(context: &LogContext) -> NodeActivity {
         commits: page.read("pyralog_commit_seconds_count"),
         commit_seconds: page.read("pyralog_commit_seconds_sum"),
         group_lag: group_lag.ok().flatten(),
-        free_bytes,
+        free_bytes: free_bytes.into_iter().map(|(_, bytes)| bytes).min(),
         disk_full: page.read::<u8>("pyralog_disk_full") == 1,
     }
 }

@@ -4,7 +4,7 @@ use super::PrometheusPage;
 use crate::actors::SNAPSHOT_TIMEOUT;
 use crate::context::HttpContext;
 use futures::{StreamExt, stream};
-use pyralog_groups::{FetchOffsets, GroupState, Groups, PartitionOffset};
+use pyralog_groups::{ClusterGroups, FetchOffsets, GroupState, Groups, PartitionOffset};
 use pyralog_model::PartitionId;
 use pyralog_shen::Shen;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -20,6 +20,7 @@ struct PartitionLag {
     log: String,
     partition: u32,
     lag: u64,
+    expired: Option<u64>,
 }
 
 /// Writes the lag of all groups that this node coordinates, for each partition with a committed
@@ -42,9 +43,9 @@ pub async fn total_lag(context: &HttpContext) -> Option<u64> {
 /// An offset that a group has committed.
 struct CommittedOffset {
     group: String,
-    log: String,
-    partition: PartitionId,
-    offset: i64,
+    id: PartitionId,
+    next: i64,
+    offset: PartitionOffset,
 }
 
 /// Returns false if series are missing, because there are too many, or a coordinator or another
@@ -55,17 +56,20 @@ async fn collect_lags(groups: &Groups, shen: &Shen, lags: &mut Vec<PartitionLag>
     let fetched = timeout_at(deadline, collect_offsets(groups, shen, &mut committed)).await;
     let mut is_complete = fetched.unwrap_or(false) && committed.len() <= SERIES_MAX;
     committed.truncate(SERIES_MAX);
-    let ids: Vec<PartitionId> = committed.iter().map(|committed| committed.partition).collect();
+    let ids: Vec<PartitionId> = committed.iter().map(|committed| committed.id).collect();
     // Partitions of other nodes get some time of their own.
     let Ok(watermarks) = timeout(SNAPSHOT_TIMEOUT, shen.records().offsets(&ids)).await else {
         return false;
     };
+    let all_groups = ClusterGroups::new(groups, shen);
     for (committed, watermarks) in committed.into_iter().zip(watermarks) {
-        let CommittedOffset { group, log, partition, offset } = committed;
+        let CommittedOffset { group, id, next, offset } = committed;
         match watermarks {
             Ok(watermarks) => {
-                let (partition, lag) = (partition.partition.0, watermarks.lag(offset));
-                lags.push(PartitionLag { group, log, partition, lag });
+                let (lag, expired) =
+                    (watermarks.lag(next), all_groups.expired(&offset, watermarks));
+                let (log, partition) = (offset.partition.topic, id.partition.0);
+                lags.push(PartitionLag { group, log, partition, lag, expired });
             }
             Err(_) => is_complete = false,
         }
@@ -79,7 +83,9 @@ async fn collect_offsets(
     shen: &Shen,
     committed: &mut Vec<CommittedOffset>,
 ) -> bool {
-    let Ok(list) = groups.list_local(&GroupState::ALIVE).await else { return false };
+    let Ok(mut list) = groups.list_local(&GroupState::ALIVE).await else { return false };
+    // Abandoned groups must not take the series of those that run.
+    list.sort_by_key(|group| group.members == 0);
     let fetch = |group: String| async move {
         let offsets = groups.fetch(FetchOffsets { group: group.clone(), partitions: None }).await;
         offsets.map(|offsets| (group, offsets))
@@ -105,20 +111,31 @@ async fn collect_offsets(
 
 /// `None` if there is no committed offset, or the partition does not exist.
 fn existing(shen: &Shen, group: &str, offset: PartitionOffset) -> Option<CommittedOffset> {
-    let PartitionOffset { partition: of, committed } = offset;
+    let (of, next) = (&offset.partition, offset.committed.as_ref()?.offset);
     let log = shen.view().log(&of.topic).filter(|log| of.partition < log.partitions)?;
-    let partition = PartitionId::new(log.number.0, of.partition);
-    let offset = committed?.offset;
-    Some(CommittedOffset { group: group.to_owned(), log: of.topic, partition, offset })
+    let id = PartitionId::new(log.number.0, of.partition);
+    Some(CommittedOffset { group: group.to_owned(), id, next, offset })
 }
 
 fn write_lags(lags: &[PartitionLag], is_complete: bool, page: &mut PrometheusPage) {
-    let name = "pyralog_consumer_group_lag";
-    page.family(name, "gauge", "Records of the partition that the group has not read yet.");
-    for PartitionLag { group, log, partition, lag } in lags {
-        let partition = partition.to_string();
-        page.value(name, &[("group", group), ("log", log), ("partition", &partition)], lag);
-    }
+    let mut write = |name, kind, help, value: fn(&PartitionLag) -> Option<u64>| {
+        page.family(name, kind, help);
+        for series in lags {
+            let (group, log, partition) =
+                (&series.group, &series.log, series.partition.to_string());
+            if let Some(value) = value(series) {
+                page.value(
+                    name,
+                    &[("group", group), ("log", log), ("partition", &partition)],
+                    value,
+                );
+            }
+        }
+    };
+    let help = "Records of the partition that the group has not read yet.";
+    write("pyralog_consumer_group_lag", "gauge", help, |series| Some(series.lag));
+    let help = "Offsets that the log has removed before the group committed them.";
+    write("pyralog_consumer_group_expired_total", "counter", help, |series| series.expired);
     page.metrics(&[(
         "pyralog_consumer_group_lag_complete",
         "gauge",
@@ -138,6 +155,7 @@ mod tests {
             log: "flights".to_owned(),
             partition: 3,
             lag,
+            expired: None,
         };
         let mut page = PrometheusPage::default();
         write_lags(&[lag("readers", 17), lag("a\"} 1\nfake{x=\"", 0)], false, &mut page);

@@ -10,13 +10,13 @@ type Count = fn(&SharePartition) -> Option<u64>;
 #[rustfmt::skip]
 const SERIES: [(&str, &str, &str, Count); 8] = [
     ("pyralog_share_waiting", "gauge", "Offsets of a share group that wait for a worker. It is missing while a partition is not available.", |it| it.waiting),
-    ("pyralog_share_locked", "gauge", "Records that workers have locked.", |it| Some(it.locked)),
+    ("pyralog_share_locked", "gauge", "Records that workers have locked.", |it| it.if_available(it.locked)),
     ("pyralog_share_delayed", "gauge", "Records that wait for their time.", |it| Some(it.delayed)),
     ("pyralog_share_dead", "gauge", "Dead records that a retry would offer again.", |it| Some(it.dead)),
     ("pyralog_share_problems", "gauge", "Partitions in which the group does not work fully.", |it| Some(it.problem.is_some().into())),
     ("pyralog_share_dead_letters_total", "counter", "Dead letters that were written.", |it| Some(it.dead_letters)),
     ("pyralog_share_dropped_total", "counter", "Dead records without dead letters that the log has removed.", |it| Some(it.dropped)),
-    ("pyralog_share_expired_total", "counter", "Unfinished offsets that the log has removed.", |it| Some(it.expired)),
+    ("pyralog_share_expired_total", "counter", "Unfinished offsets that the log has removed.", |it| it.if_available(it.expired)),
 ];
 
 pub(super) async fn write(shares: &Shares, page: &mut PrometheusPage) {

@@ -197,9 +197,7 @@ async fn write_offsets(
     let Some(topics) = group.topics.clone() else {
         let mut offsets = fetch_offsets(groups, group.group, None).await?;
         offsets.retain(|it| it.committed.is_some() && !unstable.contains(&it.partition));
-        offsets.extend(
-            unstable.into_iter().map(|partition| PartitionOffset { partition, committed: None }),
-        );
+        offsets.extend(unstable.into_iter().map(PartitionOffset::uncommitted));
         offsets.retain(|it| {
             request.caller.may(Operation::Describe, ResourceType::Log, &it.partition.topic)
         });
@@ -271,7 +269,7 @@ fn write_all_offsets(
     for topic in topics() {
         out.string(&topic[0].partition.topic);
         out.count(topic.len());
-        for PartitionOffset { partition, committed } in topic {
+        for PartitionOffset { partition, committed, .. } in topic {
             let index = partition.partition as i32;
             let error = if committed.is_some() { NONE } else { UNSTABLE_OFFSET_COMMIT };
             write_partition(request, index, committed.as_ref(), error, out);

@@ -1,5 +1,5 @@
 //! The state of programs. Each node describes its own part, and the node that is asked adds up the
-//! parts of the Pyramids that answer.
+//! parts of the Pyramids that answer, and names the others.
 
 use super::service::{ProgramRequest, ask};
 use super::{Programs, SharedPrograms};
@@ -28,10 +28,11 @@ impl Programs {
     pub async fn describe(&self, name: &str) -> Result<ProgramStatus, ApiError> {
         self.0.wait_until_loaded().await?;
         let mut status = self.0.local_status(name)?;
-        let mut others = self.0.services.shen.view().pyramids_up();
-        others.remove(&self.0.services.shen.view().node());
+        let here = self.0.services.shen.view().node();
+        let others = self.pyramids().into_iter().filter(|node| *node != here).collect();
         let request = |_| ProgramRequest::Status { name: name.to_owned() };
-        for (_, part) in self.ask_all::<ProgramStatus>(others, request).await {
+        let (parts, silent_nodes) = self.ask_all::<ProgramStatus>(others, request).await;
+        for (_, part) in parts {
             if part.node.is_some() && status.state != "stopped" {
                 (status.node, status.state) = (part.node, part.state);
             }
@@ -42,6 +43,12 @@ impl Programs {
             status.actors.extend(part.actors);
             status.triggers.extend(part.triggers);
         }
+        if !silent_nodes.is_empty() {
+            // This list also has the partitions of nodes that do not answer.
+            status.triggers = self.0.services.durable.feed_statuses().await;
+            status.triggers.retain(|trigger| trigger.program == name);
+        }
+        status.silent_nodes = silent_nodes;
         status.actors.sort();
         status.actors.dedup();
         status.triggers.sort_by(|a, b| (&a.name, a.partition).cmp(&(&b.name, b.partition)));
@@ -49,11 +56,11 @@ impl Programs {
         Ok(status)
     }
 
-    /// The processes of all programs on all nodes.
-    pub async fn processes(&self) -> Result<Vec<ProcessStatus>, ApiError> {
-        let mut all = Vec::new();
+    /// The processes of all programs on all nodes. The second list has a program and a node that has not answered for it.
+    pub async fn processes(&self) -> Result<(Vec<ProcessStatus>, Vec<(String, String)>), ApiError> {
+        let (mut all, mut unknown) = (Vec::new(), Vec::new());
         for name in self.names().await? {
-            let nodes = self.0.services.shen.view().pyramids_up().into_iter();
+            let nodes = self.pyramids().into_iter();
             let mut cursors: BTreeMap<_, _> = nodes.map(|node| (node, String::new())).collect();
             while !cursors.is_empty() {
                 let asked = std::mem::take(&mut cursors);
@@ -62,7 +69,9 @@ impl Programs {
                     after: asked[&node].clone(),
                 };
                 let nodes: Vec<NodeNumber> = asked.keys().copied().collect();
-                for (node, page) in self.ask_all::<Vec<ProcessStatus>>(nodes, request).await {
+                let (pages, silent) = self.ask_all::<Vec<ProcessStatus>>(nodes, request).await;
+                unknown.extend(silent.into_iter().map(|node| (name.clone(), node)));
+                for (node, page) in pages {
                     if let Some(last) = page.get(PAGE_PROCESSES - 1) {
                         cursors.insert(node, last.address.clone());
                     }
@@ -70,7 +79,7 @@ impl Programs {
                 }
             }
         }
-        Ok(all)
+        Ok((all, unknown))
     }
 
     /// The recent lines of a program. With the cursor of an earlier page, only later lines.
@@ -85,8 +94,8 @@ impl Programs {
             name: name.to_owned(),
             after: positions.get(&node).copied().unwrap_or(0),
         };
-        let nodes = self.0.services.shen.view().pyramids_up();
-        let parts = self.ask_all::<(Vec<ProgramLogLine>, u64)>(nodes, request).await;
+        let (parts, silent_nodes) =
+            self.ask_all::<(Vec<ProgramLogLine>, u64)>(self.pyramids(), request).await;
         let mut lines = Vec::new();
         for (node, (part, last)) in parts {
             positions.insert(node, last);
@@ -94,7 +103,7 @@ impl Programs {
         }
         lines.sort_by_key(|line| line.time_ms);
         let cursor = positions.iter().map(|(node, last)| format!("{}-{last}", node.0));
-        Ok(ProgramLogPage { lines, cursor: cursor.collect::<Vec<_>>().join(".") })
+        Ok(ProgramLogPage { lines, cursor: cursor.collect::<Vec<_>>().join("."), silent_nodes })
     }
 
     async fn names(&self) -> Result<Vec<String>, ApiError> {
@@ -102,20 +111,33 @@ impl Programs {
         Ok(lock(&self.0.known).keys().cloned().collect())
     }
 
-    /// The responses of the nodes that answer.
+    fn pyramids(&self) -> Vec<NodeNumber> {
+        self.0.services.shen.view().directory().pyramids().map(|node| node.number).collect()
+    }
+
+    /// The responses of the nodes that answer, and the names of the others.
     async fn ask_all<T: DeserializeOwned>(
         &self,
-        nodes: impl IntoIterator<Item = NodeNumber>,
+        nodes: Vec<NodeNumber>,
         request: impl Fn(NodeNumber) -> ProgramRequest,
-    ) -> Vec<(NodeNumber, T)> {
-        let mut calls = Vec::new();
-        for node in nodes {
-            let request = request(node);
+    ) -> (Vec<(NodeNumber, T)>, Vec<String>) {
+        let (view, mut calls) = (self.0.services.shen.view(), Vec::new());
+        let up = view.pyramids_up();
+        for &node in &nodes {
+            let request = up.contains(&node).then(|| request(node));
             calls.push(async move {
-                Some((node, ask(&self.0.services, node, &request, REPORT_TIMEOUT).await.ok()?))
+                ask::<T>(&self.0.services, node, &request?, REPORT_TIMEOUT).await.ok()
             });
         }
-        join_all(calls).await.into_iter().flatten().collect()
+        let answers = join_all(calls).await;
+        let (directory, mut responses, mut silent) = (view.directory(), Vec::new(), Vec::new());
+        for (node, answer) in nodes.into_iter().zip(answers) {
+            match answer {
+                Some(response) => responses.push((node, response)),
+                None => silent.extend(directory.node(node).map(|node| node.name.0.clone())),
+            }
+        }
+        (responses, silent)
     }
 }
 

@@ -8,7 +8,7 @@ use super::table::{
     text_of,
 };
 use futures::{StreamExt, TryStreamExt, stream};
-use pyralog_groups::{CommittedOffset, GroupError, GroupSummary, PartitionOffset};
+use pyralog_groups::{ClusterGroups, GroupError, GroupSummary, PartitionOffset};
 use pyralog_model::{ApiError, ResourceType};
 use pyralog_shen::Watermarks;
 
@@ -31,6 +31,11 @@ pub static GROUP_OFFSETS: SystemTableDefinition = SystemTableDefinition {
         ),
         ("lag", Number, "records that the group has not read yet, without deleted ones"),
         ("metadata", Text, "metadata that the client committed with the offset"),
+        (
+            "expired",
+            Number,
+            "offsets that the log has removed before the group committed them; NULL if unknown",
+        ),
     ],
     read,
 };
@@ -60,26 +65,25 @@ async fn of_group(sources: SystemSources, group: String) -> Result<Vec<Row>, Api
     offsets.sort_by(|a, b| a.partition.cmp(&b.partition));
     let partitions = offsets.iter().map(|o| (&*o.partition.topic, o.partition.partition));
     let watermarks = groups.watermarks(partitions).await;
-    let row = |(PartitionOffset { partition, committed }, watermarks)| {
-        Some(row(&group, &partition.topic, partition.partition, &committed?, watermarks))
-    };
-    Ok(offsets.into_iter().zip(watermarks).filter_map(row).collect())
+    let rows = offsets.iter().zip(watermarks);
+    Ok(rows.filter_map(|(offset, watermarks)| row(&groups, &group, offset, watermarks)).collect())
 }
 
 fn row(
+    groups: &ClusterGroups,
     group: &str,
-    log: &str,
-    partition: u32,
-    at: &CommittedOffset,
+    offset: &PartitionOffset,
     watermarks: Option<Watermarks>,
-) -> Row {
-    vec![
+) -> Option<Row> {
+    let at = offset.committed.as_ref()?;
+    Some(vec![
         group.into(),
-        log.into(),
-        number(partition),
+        offset.partition.topic.as_str().into(),
+        number(offset.partition.partition),
         number(at.offset),
         optional_number(watermarks.map(|watermarks| watermarks.high.0)),
         optional_number(watermarks.map(|watermarks| watermarks.lag(at.offset))),
         Some(at.metadata.as_str()).filter(|text| !text.is_empty()).into(),
-    ]
+        optional_number(watermarks.and_then(|watermarks| groups.expired(offset, watermarks))),
+    ])
 }

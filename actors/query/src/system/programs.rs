@@ -2,7 +2,9 @@
 
 use super::SystemSources;
 use super::table::SystemColumnType::{Number, Text};
-use super::table::{ColumnDefinition, Row, RowStream, SystemTableDefinition, TableAccess, text_of};
+use super::table::{
+    ColumnDefinition, RequestedColumns, Row, RowStream, SystemTableDefinition, TableAccess, text_of,
+};
 use crate::ProgramTable;
 use datafusion::common::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -25,7 +27,11 @@ pub static PROGRAMS: SystemTableDefinition = SystemTableDefinition {
         ("version", Number, "the version that runs, or ran last"),
         ("latest_version", Number, "the version that was deployed last"),
         ("node", Text, "the node that runs the top level"),
-        ("processes", Number, "its processes on all nodes"),
+        (
+            "processes",
+            Number,
+            "its processes on all nodes; NULL like the next two columns while a Pyramid does not answer",
+        ),
         ("memory_bytes", Number, "the size of their states and messages"),
         ("faults", Number, "its faults since the nodes started"),
         ("last_error", Text, "the last fault"),
@@ -42,7 +48,11 @@ pub static PROCESSES: SystemTableDefinition = SystemTableDefinition {
     }),
     columns: &[
         ("program", Text, "the program"),
-        ("address", Text, "the address of the process"),
+        (
+            "address",
+            Text,
+            "the address of the process; NULL in the row that stands for a node that does not answer",
+        ),
         ("actor", Text, "the name of its defactor, or what else it runs"),
         ("name", Text, "its registered name"),
         ("node", Text, "its node"),
@@ -59,7 +69,7 @@ pub static TRIGGERS: SystemTableDefinition = SystemTableDefinition {
     name: "triggers",
     meaning: "the position of each trigger and subscription in each partition of its log",
     access: TableAccess::Rows(|caller, row| {
-        let [program, _, log, .., ScalarValue::Utf8(error)] = row else { return false };
+        let [program, _, log, .., ScalarValue::Utf8(error), _] = row else { return false };
         caller.hide_fault(text_of(program), text_of(log), error);
         caller.may_see_trigger(text_of(program), text_of(log))
     }),
@@ -73,9 +83,33 @@ pub static TRIGGERS: SystemTableDefinition = SystemTableDefinition {
         ("next_offset", Number, "the first record that it has not processed"),
         ("lag", Number, "the offsets between this record and the end, at its last read"),
         ("error", Text, "why it waits or has stopped"),
+        (
+            "expired",
+            Number,
+            "offsets from next_offset on that the log has removed; NULL if unknown",
+        ),
     ],
-    read: |sources, _| read(sources, ProgramTable::Triggers, TRIGGERS.columns),
+    read: triggers,
 };
+
+fn triggers(sources: SystemSources, wanted: RequestedColumns) -> RowStream {
+    let rows = stream::iter(sources.durable).then(move |durable| {
+        let needs_counts = wanted.has("expired");
+        async move {
+            let statuses = durable.feed_statuses().await;
+            let counts = match needs_counts {
+                true => durable.expired_offsets(&statuses).await,
+                false => vec![None; statuses.len()],
+            };
+            stream::iter(statuses.into_iter().zip(counts)).map(|(status, expired)| {
+                let mut object = serde_json::json!(status);
+                object["expired"] = serde_json::json!(expired);
+                Ok(row(TRIGGERS.columns, &object))
+            })
+        }
+    });
+    rows.flatten().boxed()
+}
 
 fn read(
     sources: SystemSources,
@@ -83,15 +117,10 @@ fn read(
     columns: &'static [ColumnDefinition],
 ) -> RowStream {
     let rows = async move {
-        let mut objects = match &sources.programs {
+        let objects = match &sources.programs {
             Some(programs) => programs.rows(table).await?,
             None => Vec::new(),
         };
-        if let (ProgramTable::Triggers, Some(durable)) = (table, &sources.durable) {
-            let subscriptions =
-                durable.feed_statuses().await.into_iter().filter(|it| it.program.is_empty());
-            objects.extend(subscriptions.map(|status| serde_json::json!(status)));
-        }
         Ok::<_, ApiError>(stream::iter(objects).map(move |object| Ok(row(columns, &object))))
     };
     stream::once(rows).try_flatten().boxed()

@@ -189,7 +189,7 @@ fn call(call: ProgramCallArguments) -> Result<(), Failure> {
 }
 
 async fn logs(name: &str, follow: bool, api: &ApiFlags) -> Result<(), Failure> {
-    let (client, mut cursor) = (api.client()?, String::new());
+    let (client, mut cursor, mut silent) = (api.client()?, String::new(), None);
     loop {
         let page: ProgramLogPage =
             client.get(&format!("{}/logs?cursor={cursor}", path(name))).await?;
@@ -199,6 +199,11 @@ async fn logs(name: &str, follow: bool, api: &ApiFlags) -> Result<(), Failure> {
                 OutputFormat::Table => line_text(line),
             })?;
         }
+        let current = silent_text(&page.silent_nodes);
+        if let Some(text) = current.as_ref().filter(|_| current != silent) {
+            output::print_note(&format!("warning: lines are missing, because there is {text}"));
+        }
+        silent = current;
         if !follow {
             return Ok(());
         }
@@ -220,9 +225,14 @@ fn headline(ProgramStatus { name, version, state, node, .. }: &ProgramStatus) ->
     format!("program {name}: version {version} {verb} {state}{place}")
 }
 
+fn silent_text(nodes: &[String]) -> Option<String> {
+    (!nodes.is_empty()).then(|| format!("no answer from {}", nodes.join(", ")))
+}
+
 /// What a program offers, and what has gone wrong.
 fn details(program: &ProgramStatus) -> String {
-    let mut text = String::new();
+    let mut text =
+        silent_text(&program.silent_nodes).map_or(String::new(), |it| format!("\n  {it}"));
     for (title, names) in [
         ("actors", &program.actors),
         ("durable actors", &program.durable_kinds),
@@ -277,7 +287,10 @@ fn list_text(programs: &[ProgramStatus]) -> String {
     };
     let header = ["name", "state", "version", "node", "processes", "memory", "faults"];
     let mut text = output::table(&header, &[2, 4, 5, 6], programs.iter().map(row));
-    for ProgramStatus { name, triggers, rolled_back, .. } in programs {
+    for ProgramStatus { name, triggers, rolled_back, silent_nodes, .. } in programs {
+        text.extend(
+            silent_text(silent_nodes).map(|it| format!("\n{name} has partial figures: {it}")),
+        );
         let problem = match triggers.iter().any(|trigger| trigger.error.is_some()) {
             true => "has a trigger that does not advance",
             false if rolled_back.is_some() => "was rolled back",

@@ -187,10 +187,9 @@ fn partition_row(it: &SharePartition) -> Vec<String> {
         .map(|age_ms| format!("{:#}", jiff::SignedDuration::from_secs((age_ms / 1_000) as i64)));
     let start = or_dash((!it.needs_reset).then_some(it.start));
     let mut row = vec![it.log.clone(), it.partition.to_string(), start, or_dash(it.waiting)];
-    row.extend(
-        [it.locked, it.delayed, it.dead + it.dying, it.dropped, it.expired]
-            .map(|count| count.to_string()),
-    );
+    row.push(or_dash(it.if_available(it.locked)));
+    row.extend([it.delayed, it.dead + it.dying, it.dropped].map(|count| count.to_string()));
+    row.push(or_dash(it.if_available(it.expired)));
     row.push(or_dash(age));
     row
 }

@@ -205,7 +205,7 @@ pub static KEYS: &[ConfigKey] = &[
     pyramid("group_rebalance_delay", ValueKind::Duration, "500ms", "How long the first member of an empty consumer group waits for more members before the first rebalance."),
     pyramid("group_heartbeat_interval", ValueKind::Duration, "3s", "How often a consumer with group.protocol=consumer sends heartbeats. It learns of a new assignment within this time."),
     pyramid("group_session_timeout", ValueKind::Duration, "45s", "A consumer with group.protocol=consumer loses its partitions after this time without a heartbeat."),
-    pyramid("group_offsets_retention", ValueKind::Duration, "168h", "How long committed offsets are kept after a consumer group has lost its last member."),
+    pyramid("group_offsets_retention", ValueKind::Duration, "168h", "How long a consumer group without members keeps an offset after its log has removed that position."),
     pyramid("transaction_timeout_max", ValueKind::Duration, "1h", "The longest `transaction.timeout.ms` that a producer may set. An open transaction can delay readers for that long."),
     pyramid("query_memory", ValueKind::Bytes, "512MiB", "Maximum memory of all SQL queries together. A single query may use half of it."),
     pyramid("query_spill_size", ValueKind::Bytes, "10GiB", "Maximum size of the temporary files of all SQL queries together. With 0, a query fails when it exceeds its memory."),

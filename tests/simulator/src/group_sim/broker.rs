@@ -143,6 +143,7 @@ impl GroupSimulation {
         for effect in effects {
             match effect {
                 CoordinatorEffect::Write { id, records } => self.broker.journal.push(id, &records),
+                CoordinatorEffect::ReportEviction(_) => {}
                 CoordinatorEffect::SendMarkers { .. }
                 | CoordinatorEffect::LeaseIds(_)
                 | CoordinatorEffect::ReportTimeout(_) => {

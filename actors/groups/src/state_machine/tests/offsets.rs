@@ -28,7 +28,11 @@ fn fetch_returns_offset_epoch_and_metadata() {
         "an offset of a deleted log"
     );
     let other = FetchOffsets { group: "g".into(), partitions: Some(vec![partition("log", 1)]) };
-    let none = OffsetLookup { partition: partition("log", 1), stored: None };
+    let none = OffsetLookup {
+        partition: partition("log", 1),
+        stored: None,
+        expired: ExpiredOffsets::default(),
+    };
     assert_eq!(
         fixture.respond_now(GroupRequest::Fetch(other)),
         Ok(GroupResponse::Fetched(vec![none]))

@@ -54,6 +54,45 @@ fn heartbeat_errors() {
     assert_eq!(fixture.respond_now(GroupRequest::Heartbeat(beat)), Err(GroupError::UnknownMember));
 }
 
+/// Tells the coordinator that two partitions of the log begin at this offset.
+fn remove_records(fixture: &mut Fixture, offset: u64) {
+    let start = LogStart { offset, log: LOG, earlier_logs: Vec::new(), is_in_memory: false };
+    let starts = [0, 1].map(|number| (partition("log", number), start.clone()));
+    fixture.step(CoordinatorInput::LogStarts(starts.into()));
+}
+
+#[test]
+fn an_offset_expires_a_week_after_its_log_has_removed_it() {
+    let mut fixture = Fixture::new();
+    fixture.respond_now(GroupRequest::Commit(commit_without_member(5))).unwrap();
+    remove_records(&mut fixture, 5);
+    fixture.advance(DAY * 30);
+    remove_records(&mut fixture, 8);
+    fixture.advance(DAY * 6);
+    remove_records(&mut fixture, 9);
+    assert_eq!(fixture.committed(), Some(5));
+    let mut replayed = StoredState::default();
+    fixture.coordinator.stored().checkpoint().for_each(|record| replayed.apply(&record));
+    assert_eq!(replayed.group("g").unwrap().expired[&partition("log", 0)].count, 3);
+    assert_eq!(fixture.coordinator.stored(), &replayed);
+    fixture.advance(DAY * 2);
+    assert_eq!(fixture.coordinator.stored(), &StoredState::default());
+}
+
+#[test]
+fn a_nearly_full_coordinator_deletes_the_groups_that_are_idle_longest() {
+    let mut fixture = Fixture::with_limits(GroupLimits { groups_max: 4, ..GroupLimits::default() });
+    for group in ["d", "c", "b", "a"] {
+        let commit = CommitOffsets { group: group.into(), ..commit_without_member(1) };
+        fixture.respond_now(GroupRequest::Commit(commit)).unwrap();
+        fixture.advance(DAY);
+    }
+    assert_eq!(fixture.coordinator.groups(), 4);
+    fixture.advance(DAY * 30);
+    assert_eq!(fixture.tasks, [CoordinatorEffect::ReportEviction("d".into())]);
+    assert_eq!(fixture.coordinator.groups(), 3);
+}
+
 #[test]
 fn offsets_expire_a_week_after_the_last_member_left() {
     let mut fixture = Fixture::new();
@@ -64,7 +103,9 @@ fn offsets_expire_a_week_after_the_last_member_left() {
         assert_eq!(fixture.heartbeat(&one), Ok(()));
     }
     assert_eq!(fixture.committed(), Some(5), "the group has a member");
-    fixture.advance(DAY * 7);
+    fixture.advance(SESSION);
+    remove_records(&mut fixture, 6);
+    fixture.advance(DAY * 7 - SESSION);
     assert_eq!(fixture.committed(), Some(5));
     fixture.advance(Duration::from_secs(1_300));
     assert_eq!(fixture.committed(), None);
@@ -76,10 +117,12 @@ fn offsets_expire_a_week_after_the_last_member_left() {
 fn offsets_without_members_expire_a_week_after_their_commit() {
     let mut fixture = Fixture::new();
     fixture.respond_now(GroupRequest::Commit(commit_without_member(1))).unwrap();
+    remove_records(&mut fixture, 3);
     fixture.advance(DAY * 4);
     let mut other = commit_without_member(2);
     other.offsets[0].partition = partition("log", 1);
     fixture.respond_now(GroupRequest::Commit(other)).unwrap();
+    remove_records(&mut fixture, 3);
     fixture.restart();
     fixture.advance(DAY * 4);
     assert_eq!(fixture.committed(), None);
@@ -102,6 +145,7 @@ fn a_temporarily_wrong_clock_expires_no_offset() {
     let ten_years = DAY.as_millis() as i64 * 3_650;
     let mut fixture = Fixture::new();
     fixture.respond_now(GroupRequest::Commit(commit_without_member(1))).unwrap();
+    remove_records(&mut fixture, 3);
     let right = fixture.now.wall;
     expire_with_wrong_clock(&mut fixture, WallMillis(right.latest.0 + ten_years));
     assert_eq!(fixture.committed(), Some(1), "years ahead");

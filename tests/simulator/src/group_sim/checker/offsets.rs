@@ -87,7 +87,7 @@ impl Offsets {
     }
 
     pub(super) fn found(&mut self, group: &str, found: &[OffsetLookup]) -> CheckResult {
-        for OffsetLookup { partition, stored: kept } in found {
+        for OffsetLookup { partition, stored: kept, .. } in found {
             let history =
                 self.histories.entry((group.to_owned(), partition.partition)).or_default();
             let found = kept.as_ref().map(|kept| (kept.offset, kept.metadata.clone()));

@@ -262,7 +262,7 @@ impl TransactionSimulation {
                 CoordinatorEffect::Respond { caller, response } => {
                     self.respond(caller, response)?
                 }
-                CoordinatorEffect::ReportTimeout(_) => {}
+                CoordinatorEffect::ReportTimeout(_) | CoordinatorEffect::ReportEviction(_) => {}
                 CoordinatorEffect::LeaseIds(_) => {
                     self.after(self.rng.below(100), Event::IdsLeased(start))
                 }

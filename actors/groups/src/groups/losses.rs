@@ -1,0 +1,66 @@
+//! Compares the offsets of this node's groups with the starts of their partitions.
+
+use super::{GroupResult, Groups, unexpected_response};
+use crate::protocol::{CommitOffsets, OffsetToCommit};
+use crate::state_machine::{GroupRequest, GroupResponse};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The longest time for which a partition that does not answer delays a commit.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl Groups {
+    /// Stores how many removed offsets a commit passes, because nothing would show them afterwards. Commits for
+    /// logs without a limit of retention do not pay for the lookup.
+    pub(super) async fn count_skipped(&self, commit: &CommitOffsets) {
+        let Some(shen) = &self.shen else { return };
+        let has_retention = |offset: &&OffsetToCommit| {
+            let log = shen.view().log(&offset.partition.topic);
+            log.is_some_and(|log| log.settings.cleanup.has_retention_limit())
+        };
+        let offsets = commit.offsets.iter().filter(has_retention);
+        let partitions = BTreeSet::from_iter(offsets.map(|offset| offset.partition.clone()));
+        if partitions.is_empty() || !self.logs().stores_expired_offsets() {
+            return;
+        }
+        let lookup = timeout(LOOKUP_TIMEOUT, self.logs().log_starts(partitions));
+        let mut starts = lookup.await.unwrap_or_default();
+        for OffsetToCommit { partition, committed, .. } in &commit.offsets {
+            // The consumer may have fetched the later records before they were removed.
+            if let Some(start) = starts.get_mut(partition) {
+                start.offset = start.offset.min(committed.offset.try_into().unwrap_or(0));
+            }
+        }
+        // If the coordinator is not available, the commit fails too.
+        let _ = self
+            .call(&commit.group, GroupRequest::CountExpired(commit.group.clone(), starts))
+            .await;
+    }
+
+    /// The groups of this node that the status must mention, each with its number of expired offsets.
+    pub(crate) async fn losses(&self) -> GroupResult<BTreeMap<String, u64>> {
+        let count = if self.log_exists()? { self.logs().coordinators() } else { 0 };
+        let own = Vec::from_iter((0..count).filter(|it| self.logs().check_leader(*it).is_ok()));
+        let (mut partitions, mut losses) = (BTreeSet::new(), BTreeMap::new());
+        for &number in &own {
+            self.wait_for_coordinator(number).await?;
+            match self.call_coordinator(number, GroupRequest::ListPartitions).await? {
+                GroupResponse::Partitions(more) => partitions.extend(more),
+                other => return Err(unexpected_response(&other)),
+            }
+        }
+        let starts = Arc::new(self.logs().log_starts(partitions).await);
+        for number in own {
+            match self
+                .call_coordinator(number, GroupRequest::ListLosses(Arc::clone(&starts)))
+                .await?
+            {
+                GroupResponse::Losses(more) => losses.extend(more),
+                other => return Err(unexpected_response(&other)),
+            }
+        }
+        Ok(losses)
+    }
+}

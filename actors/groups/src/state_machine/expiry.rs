@@ -1,0 +1,167 @@
+//! Counts the offsets that logs remove before a group has read them, and deletes the offsets of idle groups.
+//!
+//! An idle group keeps an offset while the log has that position. Afterwards it keeps it for the retention
+//! time, so that the loss stays visible.
+
+use super::GroupCoordinator;
+use super::admin::deleted_offset;
+use super::context::AfterWrite;
+use super::input::{CallerId, CoordinatorEffect, GroupResponse};
+use super::timers::Timer;
+use crate::protocol::{ExpiredOffsets, LogStarts, TopicPartition};
+use crate::record::{GroupRecord, StoredOffset};
+use crate::stored_state::StoredGroup;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// How long the status mentions a loss of a group that has gone on.
+const LOSS_WARNING_TIME: Duration = Duration::from_hours(24);
+
+impl GroupCoordinator {
+    /// The partitions in which a group has an offset.
+    pub fn partitions(&self) -> BTreeSet<TopicPartition> {
+        let all = self.stored.groups().flat_map(|(_, group)| group.offsets.keys());
+        BTreeSet::from_iter(all).into_iter().cloned().collect()
+    }
+
+    /// The losses of a group in a partition, if its start shows more than are stored.
+    fn new_loss(
+        &self,
+        (name, group): (&str, &StoredGroup),
+        partition: &TopicPartition,
+        starts: &LogStarts,
+    ) -> Option<ExpiredOffsets> {
+        let (start, stored) = (starts.get(partition)?, group.offsets.get(partition)?);
+        let known = group.expired.get(partition).copied().unwrap_or_default();
+        let uncounted = |offset: &StoredOffset| {
+            let is_of_log =
+                offset.log.is_none_or(|log| log == start.log || start.earlier_logs.contains(&log));
+            Some(known.uncounted(offset.offset, start.offset)).filter(|it| is_of_log && *it > 0)
+        };
+        // The search for a pending commit is slow, and most partitions have no loss.
+        uncounted(stored)?;
+        let more = uncounted(self.context.pending_offset(name, partition).unwrap_or(stored))?;
+        Some(ExpiredOffsets {
+            count: known.count.saturating_add(if start.is_in_memory { 0 } else { more }),
+            end: start.offset,
+            at_ms: self.context.now.wall.latest.0,
+            log: start.log.0,
+        })
+    }
+
+    /// Stores the new losses of a group in the partitions that `is_wanted` accepts.
+    pub(super) fn store_losses(
+        &mut self,
+        name: &str,
+        starts: &LogStarts,
+        is_wanted: fn(&StoredGroup, &TopicPartition) -> bool,
+    ) {
+        let Some(group) = self.stored.group(name) else { return };
+        let partitions = group.offsets.keys().filter(|partition| is_wanted(group, partition));
+        let records = Vec::from_iter(partitions.filter_map(|partition| {
+            let value = self.new_loss((name, group), partition, starts)?;
+            Some(GroupRecord::Expired {
+                group: name.to_owned(),
+                partition: partition.clone(),
+                value,
+            })
+        }));
+        if !records.is_empty() {
+            self.context.write(records, AfterWrite::Nothing);
+        }
+    }
+
+    /// Stores when idle groups have lost their positions. Further losses would postpone the expiry for ever.
+    pub(super) fn note_first_losses(&mut self, starts: &LogStarts) {
+        for (name, _) in self.idle_groups() {
+            self.store_losses(&name, starts, |group, partition| {
+                lost_at_ms(group, partition).is_none()
+            });
+        }
+    }
+
+    pub(super) fn list_losses(&mut self, caller: CallerId, starts: &LogStarts) {
+        let (oldest, mut losses) =
+            (self.context.expiry_cutoff_ms(LOSS_WARNING_TIME), BTreeMap::new());
+        for (name, group) in self.stored.groups() {
+            let counts = group.offsets.keys().filter_map(|partition| {
+                let is_recent = |it: &ExpiredOffsets| {
+                    it.at_ms > oldest || lost_at_ms(group, partition).is_some()
+                };
+                let known = || group.expired.get(partition).copied().filter(is_recent);
+                Some(self.new_loss((name.as_str(), group), partition, starts).or_else(known)?.count)
+            });
+            let count = counts.fold(0, u64::saturating_add);
+            losses.extend((count > 0).then(|| (name.clone(), count)));
+        }
+        self.context.respond(caller, Ok(GroupResponse::Losses(losses)));
+    }
+
+    /// The groups without members, each with the time since which it has none.
+    fn idle_groups(&self) -> Vec<(String, i64)> {
+        let idle = self.groups.values().filter(|group| group.is_idle() && !group.is_reserved());
+        idle.map(|group| (group.name.clone(), group.since.0)).collect()
+    }
+
+    /// Deletes the expired offsets of groups without members, and groups that have nothing left.
+    pub(super) fn delete_expired_offsets(&mut self) {
+        let interval = self.context.settings.retention_check_interval;
+        self.context.set_timer(Timer::Retention, interval);
+        let oldest = self.context.expiry_cutoff_ms(self.context.settings.offsets_retention);
+        self.evict_oldest_groups(oldest);
+        for (name, since_ms) in self.idle_groups() {
+            self.expire_group(&name, since_ms, oldest);
+        }
+    }
+
+    /// Clients that make up a new group at each start would otherwise fill the coordinator for good.
+    fn evict_oldest_groups(&mut self, oldest: i64) {
+        let limits = &self.context.settings.limits;
+        if self.groups.len() <= limits.groups_max / 4 * 3
+            && self.stored.bytes() <= limits.state_bytes_max / 4 * 3
+        {
+            return;
+        }
+        let mut old =
+            Vec::from_iter(self.idle_groups().into_iter().filter_map(|(name, since_ms)| {
+                let commits = self.stored.group(&name)?.offsets.values().map(|offset| offset.at_ms);
+                let used_ms = commits.max()?.max(since_ms);
+                let is_old = used_ms <= oldest && self.context.last_pending_write(&name).is_none();
+                is_old.then_some((used_ms, name))
+            }));
+        old.sort_unstable();
+        for (_, name) in old.into_iter().take(self.groups.len().div_ceil(16)) {
+            self.write_deletion(&name, None);
+            self.context.effects.push(CoordinatorEffect::ReportEviction(name));
+        }
+    }
+
+    /// Deletes the expired offsets of a group that is empty since `since_ms`.
+    fn expire_group(&mut self, name: &str, since_ms: i64, oldest: i64) {
+        if self.context.last_pending_write(name).is_some() {
+            return;
+        }
+        let Some(group) = self.stored.group(name) else {
+            self.groups.remove(name);
+            return;
+        };
+        let expired = group.offsets.iter().filter(|(partition, offset)| {
+            offset.at_ms.max(since_ms) <= oldest
+                && lost_at_ms(group, partition).is_some_and(|at_ms| at_ms <= oldest)
+        });
+        let records =
+            Vec::from_iter(expired.map(|(partition, _)| deleted_offset(name, partition.clone())));
+        if records.len() == group.offsets.len() {
+            self.write_deletion(name, None);
+        } else if !records.is_empty() {
+            self.context.write(records, AfterWrite::Nothing);
+        }
+    }
+}
+
+/// Since when the committed offset is known to be no position in its partition.
+fn lost_at_ms(group: &StoredGroup, partition: &TopicPartition) -> Option<i64> {
+    let committed = group.offsets.get(partition)?;
+    let Ok(next) = u64::try_from(committed.offset) else { return Some(committed.at_ms) };
+    group.expired.get(partition).filter(|expired| next < expired.end).map(|expired| expired.at_ms)
+}
