@@ -1,5 +1,8 @@
 //! Offsets by timestamp, at the start, at the end, and out of range.
 
+mod losses;
+mod partial_figures;
+
 use pyralog_simulated::simulate;
 use pyralog_tests::batch::{PlainRecord, encode};
 use pyralog_tests::kafka::{KafkaClient, code};
