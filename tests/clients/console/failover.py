@@ -17,6 +17,8 @@ def the_page_shows_a_failover(site: Site) -> None:
     log = Log(cluster, "events").create(TIERED, partitions=3)
     leader = log.partitions()[0]["leader"]
     own = next(node for node in cluster.running() if node.name != leader)
+    (program := site.folder / "idle.ba").write_text("(defn f [] 1)")
+    cluster.run("batuta", "deploy", str(program))
     with open_console(f"http://{own.http}/") as page:
         lose_leader(page, cluster, leader)
         restart_actor(page, cluster, leader)
@@ -30,6 +32,10 @@ def the_page_shows_a_failover(site: Site) -> None:
         cluster.start_pyramids(own.name)
         expect(values(page)).to_have_text(["meanwhile", "before"])
         expect(page.get_by_role("alert")).to_have_count(0)
+        cluster.kill(leader)
+        for view in ["programs", "programs/idle"]:
+            visit(page, view)
+            shows(page, f"No answer from {leader}")
         visit(page, "")
         for node in cluster.running():
             if node != own:

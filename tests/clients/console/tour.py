@@ -2,6 +2,8 @@
 
 import re
 
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import AdminClient
 from playwright.sync_api import Page, expect
 from scenario.checks import equal, eventually
 from scenario.cluster import STEADY, Cluster
@@ -83,6 +85,7 @@ def each_view_does_its_job(site: Site) -> None:
         watch_coordination(page, cluster)
         drop_what_waits(page, cluster)
         fit_a_narrow_window(page)
+        see_expired_records(page, cluster)
         delete_log(page, cluster)
 
 
@@ -258,6 +261,16 @@ def fit_a_narrow_window(page: Page) -> None:
         visit(page, view)
         expect(page.locator(".loading, [role=alert]")).to_have_count(0)
         equal((view, page.evaluate("document.documentElement.scrollWidth")), (view, 375))
+
+
+def see_expired_records(page: Page, cluster: Cluster) -> None:
+    cluster.run("group", "reset", "readers", "--log=events", "--to-earliest")
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap()})
+    for deletion in admin.delete_records([TopicPartition("events", 0, 5)]).values():
+        deletion.result()
+    visit(page, "groups/readers")
+    cells = card(page, "Offsets").get_by_role("row", name="events").first.get_by_role("cell")
+    expect(cells.nth(5)).to_have_text("5")
 
 
 def delete_log(page: Page, cluster: Cluster) -> None:
