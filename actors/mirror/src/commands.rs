@@ -42,7 +42,10 @@ impl Mirrors {
         if request.accept_other_schemas && !mirror.accepts_other_schemas() {
             let admin = self.node.shen.admin();
             admin
-                .require_level(FeatureLevel(8), "--accept-other-schemas for a running mirror")
+                .require_level(
+                    FeatureLevel::OTHER_SCHEMAS,
+                    "--accept-other-schemas for a running mirror",
+                )
                 .await?;
             admin.change_mirror(MirrorCommand::AcceptOtherSchemas(name.to_owned())).await?;
             admin.wait_until_pyramids_follow().await;

@@ -20,7 +20,7 @@ use crate::directory::Directory;
 use crate::entry::NodeEntry;
 use crate::entry::PartitionAssignment::Repeated;
 use crate::error::DirectoryError;
-use crate::{BackupCommand, PropertyChange};
+use crate::{BackupCommand, MirrorCommand, PropertyChange};
 use pyralog_model::{LogSettings, NodeName, Schema, StoreId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -98,6 +98,8 @@ impl FeatureLevel {
     pub const LOG_MARKS: FeatureLevel = FeatureLevel(8);
     /// Nodes that support this level find the batches of an idempotency key. The level need not be raised.
     pub const KEY_SESSIONS: FeatureLevel = FeatureLevel(8);
+    /// The level that lets a running mirror accept the ids of other schemas.
+    pub const OTHER_SCHEMAS: FeatureLevel = FeatureLevel(8);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 
@@ -158,6 +160,7 @@ impl DirectoryCommand {
             DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_iceberg_setting() => FeatureLevel::ICEBERG,
             DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.first_shards().is_some() => FeatureLevel::SPLIT_SHARDS,
             DirectoryCommand::Backup(command) => command.required_level(),
+            DirectoryCommand::Mirror(MirrorCommand::AcceptOtherSchemas(_)) => FeatureLevel::OTHER_SCHEMAS,
             DirectoryCommand::Mirror(_) => FeatureLevel::MIRRORS,
             DirectoryCommand::Access(changes) => changes.iter().map(|it| it.required_level()).fold(FeatureLevel::ACCESS, Ord::max),
             _ if self.settings().is_some_and(LogSettings::is_tiered) => FeatureLevel::BUCKET,
