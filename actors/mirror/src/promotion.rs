@@ -267,7 +267,20 @@ impl Mirror {
 
     /// A warning for each topic that got records after its promotion. Pyralog cannot fence the source.
     pub(crate) async fn late_records(&self, metadata: &SourceMetadata) -> Vec<String> {
-        let late = self.written_after_promotion(metadata, &self.node.directory(), |_| true).await;
+        let directory = self.node.directory();
+        let late = self.written_after_promotion(metadata, &directory, |_| true).await;
+        // A forced promotion has stored no end of the source.
+        let forced = self.logs(&directory).filter(|(log, mirrored)| {
+            matches!(mirrored.stage, MirrorStage::Promoted { source_ends: None })
+                && metadata.topics.contains_key(log.name.as_str())
+        });
+        let forced = forced.map(|(log, _)| {
+            format!(
+                "the source still has topic '{}', whose promotion was forced; move its producers, and find the \
+                 records that were not copied with `pyralog mirror verify`",
+                log.name
+            )
+        });
         let warning = |(name, writes)| match writes {
             LateWrites::Found => format!(
                 "topic '{name}' got records after its promotion, which are not copied; move its producers, and send them again"
@@ -276,7 +289,7 @@ impl Mirror {
                 "topic '{name}' does not answer, so records after its promotion would not be noticed"
             ),
         };
-        late.into_iter().map(warning).collect()
+        late.into_iter().map(warning).chain(forced).collect()
     }
 }
 

@@ -29,6 +29,21 @@ fn new_producers_lose_nothing() {
 }
 
 #[test]
+fn a_source_that_returns_after_a_forced_promotion_is_reported() {
+    simulate(|| {
+        let old = source_with(&["orders"], 0..3);
+        let new = Mirror::start(bootstrap(&old));
+        new.mirror("create");
+        new.wait_for_end("orders/0", 3);
+        old.kill("pyramid-1");
+        new.mirror("promote --accept-data-loss");
+        old.start_all();
+        let status = || new.get("/v1/mirrors/old").to_string();
+        eventually("the warning", status, |it| it.contains("'orders', whose promotion was forced"));
+    });
+}
+
+#[test]
 fn late_records_are_reported_and_not_copied() {
     simulate(|| {
         let old = source_with(&["orders", "open", "busy"], 0..0);
