@@ -17,7 +17,12 @@ from functools import partial
 from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
-from mirroring.upgrade import check_mirror, check_upgraded_mirror, describe_source, prepare_mirror
+from mirroring.upgrade import (
+    check_mirror,
+    check_upgraded_mirror,
+    describe_source,
+    prepare_mirror,
+)
 from queues.upgrade import check_queue, check_upgraded_queue, prepare_queue
 from scenario.checks import TIMEOUT_S, wait_until
 from scenario.cluster import three_pyramids
