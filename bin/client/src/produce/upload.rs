@@ -23,7 +23,13 @@ use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_text::output;
 use serde::Deserialize;
 use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 
+/// A request takes no further chunk once it has this many bytes.
+const REQUEST_BYTES: usize = 2 << 20;
+/// Smaller requests begin at least this far apart. Each one has a key, and a partition refuses more than about 700
+/// keys per second.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause before a request is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The bounds of the parameter `batch_bytes`.
@@ -82,7 +88,7 @@ pub async fn upload(
     };
     let is_spread = |log: &&LogDescription| target.partition.is_none() && log.partitions.len() > 1;
     let round_robin = log.as_ref().filter(is_spread).map(round_robin);
-    let (sender, receiver) = mpsc::channel(CHUNKS_QUEUED_MAX);
+    let (sender, mut receiver) = mpsc::channel(CHUNKS_QUEUED_MAX);
     let reader = ChunkReader::new(records, skip, sender, progress.clone(), round_robin);
     let reading = tokio::task::spawn_blocking(move || reader.run());
     let mut upload = Upload {
@@ -95,8 +101,9 @@ pub async fn upload(
         acknowledged: 0,
         total: ProduceSummary::default(),
     };
-    let mut requests = receiver.ready_chunks(CHUNKS_QUEUED_MAX);
-    while let Some(chunks) = requests.next().await {
+    let mut earliest = Instant::now();
+    while let Some(chunks) = next_request(&mut receiver, earliest).await {
+        earliest = Instant::now() + REQUEST_INTERVAL;
         // Report an error of the server first, since it also stops the reader.
         upload.append(chunks).await?;
     }
@@ -117,6 +124,22 @@ pub async fn upload(
         failure.help(help)
     })?;
     Ok(UploadResult { totals, response, elapsed: clock.monotonic().since(started), noun })
+}
+
+/// Waits for a chunk, and adds those that are ready by `earliest` or now. `None` at the end of the input.
+async fn next_request(
+    receiver: &mut mpsc::Receiver<BodyChunk>,
+    earliest: Instant,
+) -> Option<Vec<BodyChunk>> {
+    let first = receiver.next().await?;
+    let (mut bytes, mut chunks) = (first.bytes.len(), vec![first]);
+    while bytes < REQUEST_BYTES
+        && let Ok(Some(chunk)) = timeout_at(earliest, receiver.next()).await
+    {
+        bytes += chunk.bytes.len();
+        chunks.push(chunk);
+    }
+    Some(chunks)
 }
 
 /// Continues where earlier records in turn would have ended, but begins with a partition that has a leader.

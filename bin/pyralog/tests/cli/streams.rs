@@ -1,10 +1,12 @@
 //! Streams that are interrupted because the node stops or crashes, or because the log is deleted.
 //! The client always reports the number of acknowledged records.
 
+use crate::http::send;
 use crate::process::{TestNode, poll, pyralog};
 use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::process::{Child, Stdio};
+use std::time::{Duration, Instant};
 
 /// Starts `produce`, which has ten acknowledged records and waits for more input.
 fn producing(node: &TestNode) -> Child {
@@ -68,6 +70,26 @@ fn deleting_a_log_ends_its_streams() {
     ends(consume, 3, &["log 'flights' was deleted"]);
     produce.stdin.as_mut().unwrap().write_all(b"too late\n").unwrap();
     ends(produce, 3, &["there is no log 'flights'", "10 records were acknowledged before that"]);
+}
+
+/// Each request has an idempotency key, and a partition refuses more than about 700 of them per second.
+#[test]
+#[allow(clippy::disallowed_methods)] // the command is a process with the real clock
+fn a_steady_input_makes_at_most_twenty_requests_per_second() {
+    let node = TestNode::dev(&[]);
+    let began = Instant::now();
+    let mut produce = producing(&node);
+    for _ in 0..500 {
+        produce.stdin.as_mut().unwrap().write_all(b"late\n").unwrap();
+        std::thread::sleep(Duration::from_millis(2));
+    }
+    assert!(produce.wait().unwrap().success());
+    let batches_max = 2 + began.elapsed().as_millis() / 50;
+    let (_, page) = send(&node, "GET", "/metrics", "");
+    let batches = page.lines().find_map(|line| line.strip_prefix("pyralog_batches_total "));
+    let batches: u128 = batches.unwrap().parse().unwrap();
+    assert!(batches <= batches_max, "{batches} of at most {batches_max}");
+    assert_eq!(node.run_ok(&["consume", "flights", "--until-end"]).lines().count(), 510);
 }
 
 #[test]
