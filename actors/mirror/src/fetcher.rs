@@ -184,6 +184,13 @@ impl Fetcher {
             (progress.accepts_missed_tombstones, progress.accepts_gap) = (true, true);
         }
         let result = step(&mut copy.machine);
+        // On a full disk, the partition begins again right after this step, and only retention can make room.
+        if result.is_ok()
+            && copy.machine.is_checked()
+            && let Some(start) = copy.machine.progress.source_start
+        {
+            self.mirror.node.shen.records().set_source_start(id, start);
+        }
         copy.answered_at = Instant::now();
         let current_until = copy
             .machine

@@ -1,5 +1,4 @@
 //! Moves the start of a new partition to that of its source. With `--follow-deletes`, it keeps doing so.
-//! It also tells retention the start of the source.
 
 use crate::mirror::Mirror;
 use crate::source::lock;
@@ -21,13 +20,12 @@ impl PeriodicJob for LogStartsJob {
         let (records, directory) = (mirror.node.shen.records(), mirror.node.directory());
         for (id, led) in lock(&mirror.partitions).iter() {
             // The start of a source that has not passed the checks may belong to other records.
-            let is_checked = led.current_until.is_some() && led.stop.is_none();
-            let source_start = led.progress.source_start.filter(|_| is_checked);
-            if let Some(start) = source_start {
-                records.set_source_start(*id, start);
-            }
-            let start = source_start
-                .filter(|_| mirror.entry.follows_deletes)
+            let is_followed =
+                mirror.entry.follows_deletes && led.current_until.is_some() && led.stop.is_none();
+            let start = led
+                .progress
+                .source_start
+                .filter(|_| is_followed)
                 .unwrap_or(Offset::ZERO)
                 .max(led.progress.first_offset);
             let is_mirrored = directory

@@ -3,7 +3,7 @@
 use super::assert_has;
 use super::mirror::{Mirror, bootstrap};
 use super::scripted_broker::{Batch, Partition, ScriptedBroker};
-use pyralog_simulated::{Bucket, Cluster, JsonValue, SECOND, advance, eventually, simulate};
+use pyralog_simulated::{Bucket, Cluster, JsonValue, SECOND, advance, disks, eventually, simulate};
 use serde_json::{Value, json};
 
 #[test]
@@ -74,6 +74,31 @@ fn retention_keeps_what_the_source_serves() {
     simulate(|| {
         let broker = start_broker_with_retention();
         retention_waits_for_the_source(&Mirror::start(broker.address), &broker, "");
+    });
+}
+
+#[test]
+fn retention_follows_the_source_on_a_full_disk() {
+    simulate(|| {
+        let broker = start_broker_with_retention();
+        let new = Mirror::start(broker.address);
+        new.mirror("create --groups=");
+        new.wait_for_end("expired/0", 5);
+        // A full disk has no room to seal a segment.
+        new.log("expired").alter(&[("segment.ms", "1000")]);
+        advance(30 * SECOND);
+        let records = format!("{}/records", new.log("large").create(&[]).path());
+        disks().fill(&new.data_dir("pyramid-1"), 0);
+        for bytes in [500_000, 90_000, 1] {
+            let append = || new.request("POST", &records, json!({ "value": "x".repeat(bytes) }));
+            eventually("a full disk", append, |answer| answer.error_code() == Some("disk-full"));
+        }
+        let more = (5..1_000).step_by(50).map(|first| Batch::of(first..first + 50));
+        broker.script().topic("expired").batches.extend(more);
+        new.wait_for("expired/0", json!({ "error_code": "disk-full" }));
+        broker.script().topic("expired").start = 5;
+        advance(15 * SECOND);
+        assert_eq!(new.offset_at("expired", 0, -2), Ok(5));
     });
 }
 
