@@ -10,8 +10,12 @@ use std::time::Duration;
 /// Appends to `orders`, with a pause after each part of the body. Returns the last line of the response.
 fn append(cluster: &Cluster, node: &str, key: &str, query: &str, parts: &[&[String]]) -> Value {
     let parts = Vec::from_iter(parts.iter().map(|lines| lines.concat()));
-    let (address, bytes) =
-        (cluster.node(node).http(), parts.iter().map(String::len).sum::<usize>());
+    let stream = send_head(cluster, node, key, query, parts.iter().map(String::len).sum());
+    send_body(stream, &parts)
+}
+
+fn send_head(cluster: &Cluster, node: &str, key: &str, query: &str, bytes: usize) -> TcpStream {
+    let address = cluster.node(node).http();
     let mut stream = TcpStream::connect(address).unwrap();
     // The response to this version has no chunks.
     let head = format!(
@@ -19,6 +23,10 @@ fn append(cluster: &Cluster, node: &str, key: &str, query: &str, parts: &[&[Stri
          idempotency-key: {key}\r\ncontent-length: {bytes}\r\n\r\n"
     );
     stream.write_all(head.as_bytes()).unwrap();
+    stream
+}
+
+fn send_body(mut stream: TcpStream, parts: &[String]) -> Value {
     for part in parts.iter().filter(|part| !part.is_empty()) {
         stream.write_all(part.as_bytes()).unwrap();
         advance(50 * MILLISECOND);
@@ -128,6 +136,51 @@ fn a_key_alone_outlasts_added_partitions_and_a_failover() {
 }
 
 #[test]
+fn an_attempt_with_a_late_body_stores_nothing_after_partitions_were_added() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        cluster.log("orders").create(&[]);
+        // The key of this record moves to the new partition.
+        let body = [keyed_line(1)];
+        let first = send_head(&cluster, "pyramid-1", "a", "", body[0].len());
+        advance(SECOND);
+        cluster.run(&["log", "alter", "orders", "--partitions=2"]);
+        assert_eq!(append(&cluster, "pyramid-1", "a", "", &[&body])["records"], 1);
+        let late = send_body(first, &body);
+        assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["1"]);
+        assert_eq!(late["error"]["remedy"], "retry", "{late}");
+    });
+}
+
+#[test]
+fn a_repeat_after_partitions_were_added_finds_a_batch_that_waits_for_the_disk() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(2).start();
+        let log = cluster.log("orders").create_with(&[], json!({ "replication_factor": 1 }));
+        let (leader, body) = (log.leader(), [keyed_line(1)]);
+        let folder = cluster.data_dir(&leader);
+        let write = disks().hold(move |call| {
+            call.verb == DiskVerb::Write
+                && call.path.starts_with(&folder)
+                && call.path.extension().is_some_and(|extension| extension == "wal")
+        });
+        let attempt = || {
+            let (cluster, leader, body) = (cluster.clone(), leader.clone(), body.clone());
+            std::thread::spawn(move || append(&cluster, &leader, "a", "", &[&body]))
+        };
+        let first = attempt();
+        write.wait();
+        cluster.run(&["log", "alter", "orders", "--partitions=2"]);
+        let repeat = attempt();
+        advance(SECOND);
+        write.release();
+        let [first, repeat] = [first, repeat].map(|attempt| attempt.join().unwrap());
+        assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["1"]);
+        assert_eq!(first, repeat);
+    });
+}
+
+#[test]
 fn a_key_with_another_body_is_refused() {
     simulate(|| {
         let cluster = Cluster::plan().pyramids(2).start();
@@ -191,5 +244,38 @@ fn produce_repeats_an_append_whose_response_is_lost() {
         assert_eq!(ended.code, 0, "{ended:?}");
         let counts = "SELECT count(*), count(DISTINCT _value) FROM orders GROUP BY _partition";
         assert_eq!(cluster.sql(counts), ["10,10"; 2]);
+    });
+}
+
+#[test]
+fn produce_leaves_a_frozen_server() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        cluster.log("orders").create(&[]);
+        disks().set_sync_delay(&cluster.data_dir("pyramid-1"), SECOND);
+        let producing = RunningCommand::start(cluster.command(&["produce", "orders"]), b"a\nb\n");
+        let producing = std::thread::spawn(move || producing.finish());
+        advance(500 * MILLISECOND);
+        assert!(!producing.is_finished());
+        cluster.pause("pyramid-1");
+        wait_until("the end of produce", || producing.is_finished());
+        let ended = producing.join().unwrap();
+        assert_eq!(ended.code, 0, "{ended:?}");
+        assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["2"]);
+    });
+}
+
+#[test]
+fn produce_waits_for_a_slow_server() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        cluster.log("orders").create(&[]);
+        let write = disks().hold(|call| call.path.extension().is_some_and(|name| name == "wal"));
+        let command = cluster.command(&["produce", "orders", "--retry-for=0s"]);
+        let producing = RunningCommand::start(command, b"a\n");
+        advance(25 * SECOND);
+        write.release();
+        let ended = producing.finish();
+        assert_eq!(ended.code, 0, "{ended:?}");
     });
 }

@@ -40,7 +40,13 @@ fn a_request_for_all_versions_gets_all_or_an_error() {
         assert_eq!(cluster.run(&["get", "prices", "tea", "--all", "-ovalue"]), "1\n".repeat(150));
 
         append("rice", 18, &"1".repeat(1_000_000));
-        let refusal = cluster.refused(&["get", "prices", "rice", "--all"]);
-        assert!(refusal.contains("only the newest 17 versions"), "{refusal}");
+        for limit in [&[][..], &["--limit=18"]] {
+            let refusal = cluster.refused(&[&["get", "prices", "rice", "--all"], limit].concat());
+            assert!(refusal.contains("only the newest 17 versions"), "{refusal}");
+        }
+        for query in ["limit=17", "limit=18&partial=true"] {
+            let path = format!("/v1/logs/prices/keys/rice?all=true&{query}");
+            assert_eq!(cluster.request("GET", &path, serde_json::Value::Null).all().len(), 17);
+        }
     });
 }

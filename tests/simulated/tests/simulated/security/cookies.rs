@@ -2,6 +2,7 @@
 
 use super::{NODE, ShortRequests, assert_contains};
 use pyralog_simulated::*;
+use serde_json::json;
 
 #[test]
 fn a_token_ends_with_the_third_step_of_a_rotation() {
@@ -16,6 +17,55 @@ fn a_token_ends_with_the_third_step_of_a_rotation() {
                 .shell(&format!("client-config shop --write-ca={}", cluster.ca_file().display()));
             assert_eq!([&old, &shop].map(|client| client.status_of("/v1/login")), [status, 200]);
         }
+    });
+}
+
+/// Takes all three steps, and waits until the old cookie has no effect.
+fn rotate(cluster: &Cluster) {
+    for seconds in [11, 11, 30] {
+        cluster.shell(&format!("cookie rotate {}/cookie", cluster.folder().display()));
+        advance(seconds * SECOND);
+    }
+}
+
+#[test]
+fn a_rotation_ends_no_link_or_stream_between_nodes_with_the_new_cookie() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(2).start();
+        cluster.log("orders").create(&[]);
+        cluster.produce("orders", ["a"]);
+        let nodes = [OBELISK, "pyramid-1", "pyramid-2"];
+        let earlier = nodes.map(|node| cluster.log_of(node).len());
+        rotate(&cluster);
+        for (node, earlier) in nodes.into_iter().zip(earlier) {
+            let lines = &cluster.log_of(node)[earlier..];
+            assert!(!lines.contains("link ended") && !lines.contains("cookie"), "{lines}");
+        }
+        assert_eq!(cluster.produce("orders", ["b"]), 1);
+    });
+}
+
+#[test]
+fn a_rotation_shuts_out_a_running_node_with_the_old_cookie() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(1).start();
+        cluster.log("orders").create_with(&[], json!({ "replication_factor": 1 }));
+        let (stale, old) = (cluster.plan_pyramid(), cluster.folder().join("old-cookie"));
+        std::fs::copy(cluster.folder().join("cookie"), &old).unwrap();
+        cluster.change_node(&stale, |mut plan| {
+            plan.arguments.retain(|argument| !argument.starts_with("--cookie-file"));
+            plan.argument(format!("--cookie-file={}", old.display()))
+        });
+        cluster.start(&stale);
+        let succeeds = |node: &str, name: &str| {
+            [("/v1/logs/orders/records", "value"), ("/v1/counters", "name")].map(|(path, field)| {
+                cluster.request_at(node, "POST", path, json!({ field: name })).error().is_none()
+            })
+        };
+        assert_eq!(succeeds(&stale, "before"), [true; 2]);
+        rotate(&cluster);
+        assert_eq!(succeeds(&stale, "stale"), [false; 2]);
+        assert_eq!(succeeds("pyramid-1", "after"), [true; 2]);
     });
 }
 

@@ -192,3 +192,40 @@ fn the_expiry_of_all_records_frees_a_full_disk() {
         wait_for_append(&log, WAL_VALUE_BYTES);
     });
 }
+
+/// Fills a disk with one active segment. The last record is only in the write-ahead log. Returns the end of the log.
+fn fill_with_one_segment(log: &Log) -> i64 {
+    let value = "x".repeat(LARGE_BYTES);
+    // The node takes records again when 32 MiB are free.
+    (0..40).for_each(|_| _ = log.cluster.produce("events", [&value]));
+    leave_free(&log.cluster, "pyramid-1", 0);
+    append(log, 10_000).ok();
+    append_until_full(log, LARGE_BYTES);
+    log.partitions()[0]["high"].number()
+}
+
+#[test]
+fn retention_frees_a_full_disk_of_its_active_segment() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        let log = cluster.log("events").create(&[]);
+        let end = fill_with_one_segment(&log);
+        log.alter(&[("retention.ms", "1")]);
+        eventually("retention", || log.partitions()[0]["start"].number(), |start| *start == end);
+        wait_for_append(&log, LARGE_BYTES);
+    });
+}
+
+#[test]
+fn deleting_all_records_frees_a_full_disk_of_its_active_segment() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        let log = cluster.log("events").create(&[]);
+        let end = fill_with_one_segment(&log);
+        assert_eq!(cluster.delete_records("events", 0, end), Ok(end));
+        wait_for_append(&log, LARGE_BYTES);
+        cluster.kill("pyramid-1");
+        cluster.start("pyramid-1");
+        assert_eq!(log.read("from=start").len(), 1);
+    });
+}
