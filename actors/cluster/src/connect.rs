@@ -7,6 +7,7 @@ use crate::preamble::{
     ANSWER_BYTES, AcceptorHandshake, DiallerHandshake, HELLO_BYTES, HandshakeError, LinkAnswer,
     LinkHello, LinkKind, PROOF_BYTES, REQUEST_BYTES, StreamRequest, WELCOME_BYTES,
 };
+use crate::renewal::ConnectionId;
 use crate::streams::AcceptedStream;
 use crate::{LinkIdentity, LinkRefusal, PeerIdentity};
 use pyralog_listener::Connection;
@@ -93,7 +94,7 @@ pub(crate) async fn dial_link(
     stream: &mut NodeSocket,
     address: SocketAddr,
 ) -> Result<LinkGuard, ConnectError> {
-    let admit = |peer| register(links, with_address(peer, address), true);
+    let admit = |peer, id| register(links, with_address(peer, address), id, true);
     let (guard, answer) =
         authenticate(links, stream, address, LinkKind::Control, &[], admit).await?;
     if answer == Err(HandshakeError::RefusedByPeer(LinkRefusal::AlreadyLinked)) {
@@ -109,11 +110,13 @@ pub(crate) async fn dial_stream(
     stream: &mut NodeSocket,
     address: SocketAddr,
     service: u16,
-) -> Result<PeerIdentity, ConnectError> {
+) -> Result<(PeerIdentity, ConnectionId), ConnectError> {
     let request = StreamRequest { service }.encode();
-    let (peer, answer) = authenticate(links, stream, address, LinkKind::Bulk, &request, Ok).await?;
+    let admit = |peer, id| Ok((with_address(peer, address), id));
+    let (admitted, answer) =
+        authenticate(links, stream, address, LinkKind::Bulk, &request, admit).await?;
     answer?;
-    Ok(with_address(peer, address))
+    Ok(admitted)
 }
 
 /// Like `exchange_proofs`. Replaces the connection by one with TLS if the peer requires that.
@@ -123,7 +126,7 @@ async fn authenticate<T>(
     address: SocketAddr,
     kind: LinkKind,
     request: &[u8],
-    admit: impl Fn(LinkIdentity) -> Result<T, ConnectError> + Copy,
+    admit: impl Fn(LinkIdentity, ConnectionId) -> Result<T, ConnectError> + Copy,
 ) -> Result<(T, Result<(), HandshakeError>), ConnectError> {
     match (exchange_proofs(links, stream, kind, request, admit).await, links.tls.get()) {
         (Err(error), Some(tls)) if error.refusal() == Some(LinkRefusal::TlsRequired) => {
@@ -144,7 +147,7 @@ async fn exchange_proofs<T>(
     stream: &mut NodeSocket,
     kind: LinkKind,
     request: &[u8],
-    admit: impl Fn(LinkIdentity) -> Result<T, ConnectError> + Copy,
+    admit: impl Fn(LinkIdentity, ConnectionId) -> Result<T, ConnectError> + Copy,
 ) -> Result<(T, Result<(), HandshakeError>), ConnectError> {
     let authenticated = async {
         let nonce = links.new_nonce();
@@ -161,7 +164,7 @@ async fn exchange_proofs<T>(
                 return Err(error.into());
             }
         };
-        let admitted = admit(peer)?;
+        let admitted = admit(peer, ConnectionId::new(true, &proof, stream))?;
         stream.write_all(&[&proof, request].concat()).await?;
         let answer = read::<ANSWER_BYTES>(stream).await?;
         Ok((admitted, handshake.on_final_answer(&answer)))
@@ -208,16 +211,18 @@ async fn accept_without_timeout(
     stream.write_all(&accepted.reply).await?;
     let proof = read::<PROOF_BYTES>(stream).await?;
     let (peer, answer) = accepted.handshake.on_proof(&proof, &links.cookie())?;
-    let peer = with_address(peer, address);
+    let (peer, id) = (with_address(peer, address), ConnectionId::new(false, &proof, stream));
     let connection = match accepted.kind {
         LinkKind::Control => {
-            let link = register(links, peer, false);
+            let link = register(links, peer, id, false);
             let link = link.map_err(|error| error.refusal().map_or(error, ConnectError::from))?;
             AcceptedConnection::Link(link)
         }
         LinkKind::Bulk => {
             let request = StreamRequest::decode(&read::<REQUEST_BYTES>(stream).await?)?;
-            AcceptedConnection::Stream(links.streams.accept(peer, request.service)?)
+            let accepted = links.streams.accept(peer, request.service)?;
+            accepted.slot.set_id(id);
+            AcceptedConnection::Stream(accepted)
         }
     };
     stream.write_all(&answer).await?;
@@ -227,12 +232,14 @@ async fn accept_without_timeout(
 fn register(
     links: &Arc<LinkContext>,
     peer: PeerIdentity,
+    id: ConnectionId,
     is_outbound: bool,
 ) -> Result<LinkGuard, ConnectError> {
     let link = links.table.insert(peer, is_outbound).map_err(|refusal| match refusal {
         LinkRefusal::AlreadyLinked => ConnectError::AlreadyLinked(Box::new(peer)),
         refusal => ConnectError::from(refusal),
     })?;
+    link.id.get_or_init(|| id);
     Ok(LinkGuard::new(links.clone(), link))
 }
 

@@ -53,6 +53,7 @@ mod link_table;
 mod links;
 mod monitor;
 mod peer;
+mod renewal;
 
 mod http;
 mod streams;

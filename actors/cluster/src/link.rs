@@ -4,6 +4,7 @@ use crate::connection::{LinkConnection, LinkState};
 use crate::frames::FrameValidator;
 use crate::link_stream::{LinkStream, StreamTimeouts};
 use crate::peer::{CALL_BYTES_MAX, LinkCallError};
+use crate::renewal::ConnectionId;
 use crate::router::{
     AssignedIds, HEARTBEAT_SERVICE, Heartbeat, RouterMessage, decode_reply, router_group,
 };
@@ -30,6 +31,8 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Link {
     /// Identifies the link in this process.
     pub number: u64,
+    /// Is set in the preamble.
+    pub id: OnceLock<ConnectionId>,
     /// Whether this node dialled.
     pub is_outbound: bool,
     /// Whether ractor_cluster has the stream. If so, the end of the session sets the state
@@ -57,6 +60,7 @@ impl Link {
     ) -> Link {
         Link {
             number,
+            id: OnceLock::new(),
             is_outbound,
             has_session: AtomicBool::new(false),
             opened: connection.now(),
@@ -187,7 +191,8 @@ impl Link {
         Ok(())
     }
 
-    async fn call_router(
+    /// Like `call`, without its limits.
+    pub(crate) async fn call_router(
         &self,
         service: u16,
         body: Vec<u8>,

@@ -176,7 +176,7 @@ impl Links {
 pub(crate) struct LinkContext {
     pub identity: LocalIdentity,
     /// The cookie at the start. `tls` has the current one.
-    cookie: Cookie,
+    pub first_cookie: Cookie,
     pub tls: OnceLock<LinkTls>,
     pub clock: Arc<dyn Clock>,
     pub entropy: Arc<dyn Entropy>,
@@ -199,7 +199,7 @@ impl LinkContext {
         LinkContext {
             table: LinkTable::new(identity.store, clock.clone()),
             identity: LocalIdentity::new(identity),
-            cookie,
+            first_cookie: cookie,
             tls: OnceLock::new(),
             clock,
             entropy,
@@ -215,7 +215,7 @@ impl LinkContext {
     }
 
     pub(crate) fn cookie(&self) -> Cookie {
-        self.tls.get().map_or_else(|| self.cookie.clone(), |tls| tls.trust.cookie())
+        self.tls.get().map_or_else(|| self.first_cookie.clone(), |tls| tls.trust.cookie())
     }
 
     fn dial(&self, endpoint: &str) -> PeerHandle {

@@ -18,6 +18,7 @@ pub(crate) use services::{ServiceRegistry, decode_reply};
 
 use self::services::{CallReply, ReplyStatus};
 use crate::links::LinkContext;
+use crate::renewal::{RENEWAL_SERVICE, prove};
 use pyralog_behaviour::{ActorSnapshot, Observe, Vitals};
 use pyralog_model::{BootNumber, StoreId};
 use ractor::message::{BoxedDowncastErr, SerializedMessage};
@@ -165,6 +166,7 @@ pub(crate) fn answer_call(
     let reply = CallReply::new(reply);
     match service {
         HEARTBEAT_SERVICE => answer_heartbeat(links, &body, reply),
+        RENEWAL_SERVICE => reply.send(ReplyStatus::Ok, &prove(links, body)),
         service => links.services.call(service, body, reply),
     }
 }

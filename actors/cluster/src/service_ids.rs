@@ -8,6 +8,8 @@
 pub enum CallServiceId {
     /// The failure detector of a link.
     Heartbeat = 0,
+    /// Proves the current cookie for an open link or stream.
+    Renewal = 50,
     /// Requests to an Obelisk: `pyralog_pharaoh`.
     Obelisk = 1,
     /// Raft and greetings between Obelisks: `pyralog_obelisk`.

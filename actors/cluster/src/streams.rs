@@ -23,6 +23,7 @@ use self::watch::{WATCH_SERVICE, watch_dialled_peers, watch_dialler};
 use crate::connect::{ConnectError, connect_socket, dial_stream};
 use crate::links::LinkContext;
 use crate::network::NodeSocket;
+use crate::renewal::renew_connections;
 use crate::router::ServiceFuture;
 use crate::{LinkRefusal, PeerIdentity};
 use pyralog_behaviour::ChildSpec;
@@ -79,8 +80,9 @@ pub(crate) async fn open_stream(
     }
     let _permit = links.dials.acquire(endpoint).await?;
     let (mut stream, address) = connect_socket(links, endpoint).await?;
-    let peer = dial_stream(links, &mut stream, address, service).await?;
+    let (peer, id) = dial_stream(links, &mut stream, address, service).await?;
     let slot = links.streams.add_outbound(peer, service).ok_or(StreamError::Stopped)?;
+    slot.set_id(id);
     Ok(PeerStream::new(stream, peer, slot))
 }
 
@@ -89,7 +91,7 @@ pub(crate) struct AcceptedStream {
     /// None if the peer wants to watch this node.
     service: Option<Arc<dyn StreamService>>,
     peer: PeerIdentity,
-    slot: StreamSlot,
+    pub slot: StreamSlot,
 }
 
 impl AcceptedStream {
@@ -118,7 +120,7 @@ impl AcceptedStream {
     }
 }
 
-/// The child that closes all streams when it stops.
+/// The child that closes all streams when it stops. It also renews the proofs of all connections.
 pub(crate) fn streams_child(links: Arc<LinkContext>) -> ChildSpec {
     ChildSpec::task("streams", "link-streams", move |context| {
         links.streams.start();
@@ -134,7 +136,10 @@ pub(crate) fn streams_child(links: Arc<LinkContext>) -> ChildSpec {
         let links = links.clone();
         Ok(async move {
             let _running = running;
-            watch_dialled_peers(links).await
+            tokio::select! {
+                ended = watch_dialled_peers(links.clone()) => ended,
+                () = renew_connections(links) => Ok(()),
+            }
         })
     })
 }

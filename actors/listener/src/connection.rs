@@ -152,6 +152,11 @@ impl Connection {
         if let Transport::Tls(session) = &self.0 { session.peer_certificate() } else { None }
     }
 
+    /// A value that only the two ends of this TLS session share (RFC 9266).
+    pub fn channel_binding(&self) -> Option<[u8; 32]> {
+        if let Transport::Tls(session) = &self.0 { session.channel_binding() } else { None }
+    }
+
     /// Separates reading from writing.
     pub fn into_split(self) -> (ConnectionReader, ConnectionWriter) {
         let (reader, writer) = match self.0 {

@@ -81,6 +81,10 @@ impl TlsSession {
         self.state().tls.peer_certificates()?.first().cloned()
     }
 
+    pub(crate) fn channel_binding(&self) -> Option<[u8; 32]> {
+        self.state().tls.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None).ok()
+    }
+
     pub(crate) fn poll_receive(
         &self,
         context: &mut Context<'_>,

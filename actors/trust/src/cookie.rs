@@ -274,6 +274,11 @@ impl Cookie {
         self.secrets().any(|secret| hmac::verify(&secret.key(), message, proof).is_ok())
     }
 
+    /// True if it accepts all secrets that `other` accepts.
+    pub fn accepts_all_of(&self, other: &Cookie) -> bool {
+        other.secrets().all(|secret| self.secrets().any(|own| own == secret))
+    }
+
     /// A key for the purpose that the parts of `label` name together.
     pub fn derive(&self, label: &[&[u8]]) -> [u8; 32] {
         self.signing.derive(label)

@@ -2,6 +2,7 @@
 
 use super::connection::StreamConnection;
 use super::{AcceptedStream, StreamService, WATCH_SERVICE};
+use crate::renewal::ConnectionId;
 use crate::{LinkRefusal, PeerIdentity};
 use pyralog_model::{BootNumber, StoreId};
 use std::collections::{HashMap, HashSet};
@@ -51,6 +52,8 @@ struct OpenStream {
     peer: PeerIdentity,
     service: u16,
     is_outbound: bool,
+    /// Is set as soon as the stream has its slot.
+    id: Option<ConnectionId>,
     /// Is set at the end of the preamble.
     connection: Weak<StreamConnection>,
 }
@@ -107,7 +110,7 @@ impl StreamRegistry {
     ) -> StreamSlot {
         streams.last_number += 1;
         let number = streams.last_number;
-        let stream = OpenStream { peer, service, is_outbound, connection: Weak::new() };
+        let stream = OpenStream { peer, service, is_outbound, id: None, connection: Weak::new() };
         streams.by_number.insert(number, stream);
         StreamSlot { registry: self.clone(), number }
     }
@@ -136,6 +139,25 @@ impl StreamRegistry {
     /// Closes the streams that the process of `peer` has opened to this node.
     pub(super) fn close_inbound(&self, peer: &PeerIdentity) {
         let closed = self.lock().take(|stream| !stream.is_outbound && stream.is_of(peer));
+        close(closed);
+    }
+
+    /// The peers and ids of all streams.
+    pub(crate) fn connections(&self) -> Vec<(PeerIdentity, ConnectionId)> {
+        let streams = self.lock();
+        streams
+            .by_number
+            .values()
+            .filter_map(|stream| Some((stream.peer, stream.id.clone()?)))
+            .collect()
+    }
+
+    pub(crate) fn has_connection(&self, id: &ConnectionId) -> bool {
+        self.lock().by_number.values().any(|stream| stream.id.as_ref() == Some(id))
+    }
+
+    pub(crate) fn close_connection(&self, id: &ConnectionId) {
+        let closed = self.lock().take(|stream| stream.id.as_ref() == Some(id));
         close(closed);
     }
 
@@ -226,6 +248,12 @@ pub(crate) struct StreamSlot {
 }
 
 impl StreamSlot {
+    pub(crate) fn set_id(&self, id: ConnectionId) {
+        if let Some(stream) = self.registry.lock().by_number.get_mut(&self.number) {
+            stream.id = Some(id);
+        }
+    }
+
     /// Lets the registry close the connection. Closes it at once if the registry has removed the
     /// stream already.
     pub(super) fn attach(&self, connection: &Arc<StreamConnection>) {
