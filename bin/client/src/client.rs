@@ -17,9 +17,11 @@ pub use server::{ServerAddress, ServerAddressError};
 
 use bytes::Bytes;
 use connection::connect_to_first;
+use futures::future::{Either, select};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, Full};
 use hyper::body::Incoming;
+use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use pyralog_api::ErrorResponse;
@@ -34,6 +36,8 @@ pub type RequestBody = UnsyncBoxBody<Bytes, Infallible>;
 
 /// Timeout of a request whose response is not a stream.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The pause between two checks whether a server is alive, and the time limit of each.
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum size of a response that is not a stream.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
@@ -163,6 +167,36 @@ impl ApiClient {
         Ok(ResponseLines::new(success_response(response).await?.into_body()))
     }
 
+    /// Like `stream`, and passes the response to `read`. Fails when the server stops answering other requests.
+    /// Silence alone does not show that, because a quota or a slow network also delays a response.
+    pub async fn stream_while_alive<T>(
+        &self,
+        method: Method,
+        path: &str,
+        body: RequestBody,
+        read: impl AsyncFnOnce(ResponseLines) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let (server, sender) = connect_to_first(&self.servers, self.ca_pem()).await?;
+        let exchange = async {
+            let response = self.send_to(server, sender, method, path, body).await?;
+            read(ResponseLines::new(success_response(response).await?.into_body())).await
+        };
+        let prober = ApiClient { servers: vec![server.clone()], ..self.clone() };
+        let silence = async {
+            loop {
+                tokio::time::sleep(PROBE_INTERVAL).await;
+                let probe = prober.send(Method::GET, "/livez", empty_body());
+                if !matches!(tokio::time::timeout(PROBE_INTERVAL, probe).await, Ok(Ok(_))) {
+                    return format!("{server} does not answer; the outcome is unknown");
+                }
+            }
+        };
+        match select(pin!(exchange), pin!(silence)).await {
+            Either::Left((result, _)) => result,
+            Either::Right((message, _)) => Err(Failure::new(FailureStatus::Retryable, message)),
+        }
+    }
+
     async fn document<T: DeserializeOwned>(
         &self,
         method: Method,
@@ -191,7 +225,18 @@ impl ApiClient {
         path: &str,
         body: RequestBody,
     ) -> Result<Response<Incoming>, Failure> {
-        let (server, mut sender) = connect_to_first(&self.servers, self.ca_pem()).await?;
+        let (server, sender) = connect_to_first(&self.servers, self.ca_pem()).await?;
+        self.send_to(server, sender, method, path, body).await
+    }
+
+    async fn send_to(
+        &self,
+        server: &ServerAddress,
+        mut sender: SendRequest<RequestBody>,
+        method: Method,
+        path: &str,
+        body: RequestBody,
+    ) -> Result<Response<Incoming>, Failure> {
         let mut request = Request::builder();
         if let Some(value) = &self.authorization {
             request = request.header(AUTHORIZATION, value);

@@ -9,7 +9,7 @@ use super::chunk_reader::{
 use super::progress::UploadProgress;
 use super::record::RecordSource;
 use super::target_log::existing_log;
-use crate::client::{ApiClient, Resource};
+use crate::client::{ApiClient, Resource, ResponseLines};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::channel::mpsc;
@@ -23,7 +23,7 @@ use pyralog_text::failure::{Failure, FailureStatus};
 use pyralog_text::output;
 use serde::Deserialize;
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// A request takes no further chunk once it has this many bytes.
 const REQUEST_BYTES: usize = 2 << 20;
@@ -32,6 +32,8 @@ const REQUEST_BYTES: usize = 2 << 20;
 const REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause before a request is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// Ends an attempt whose server seems alive, as a frozen one does behind a load balancer.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_mins(10);
 /// The bounds of the parameter `batch_bytes`.
 const BATCH_BYTES_MIN: u32 = 1_000;
 const BATCH_BYTES_MAX: u32 = 256 * 1024;
@@ -211,7 +213,16 @@ impl Upload {
 
     async fn attempt(&mut self, body: Bytes) -> Result<ProduceSummary, Failure> {
         let body = Full::new(body).boxed_unsync();
-        let mut lines = self.client.stream(Method::POST, &self.path, body).await?;
+        let (client, path) = (self.client.clone(), self.path.clone());
+        let read = async |lines| self.read_response(lines).await;
+        let attempt = client.stream_while_alive(Method::POST, &path, body, read);
+        timeout(ATTEMPT_TIMEOUT, attempt).await.unwrap_or_else(|_| {
+            let message = "the server has not finished an append within ten minutes";
+            Err(Failure::new(FailureStatus::Retryable, message))
+        })
+    }
+
+    async fn read_response(&mut self, mut lines: ResponseLines) -> Result<ProduceSummary, Failure> {
         while let Some(line) = lines.next_line().await? {
             match serde_json::from_slice(&line) {
                 Ok(ProduceResponseLine::Progress(progress)) => {
