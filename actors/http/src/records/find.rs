@@ -36,6 +36,9 @@ pub struct FindQuery {
     before: Option<u64>,
     /// The most versions.
     limit: Option<usize>,
+    /// Accepts a response that ends early because of its size.
+    #[serde(default)]
+    partial: bool,
 }
 
 pub async fn find(
@@ -48,7 +51,7 @@ pub async fn find(
     let request = find_request(&log, &query, key)?;
     let found = context.shen.records().find_key(&log, &request).await;
     let found = found.map_err(|error| logs::or_deleted(&context, &log, error.into()))?;
-    if query.all && query.limit.is_none() && request.is_full(&found) {
+    if query.all && !query.partial && query.limit != Some(found.len()) && request.is_full(&found) {
         let count = found.len();
         return Err(HttpError::invalid(format!(
             "only the newest {count} versions of this key fit into a response; ask for those with \

@@ -23,7 +23,7 @@ export function KeyVersions({ log }: { log: LogSummary }): VNode {
   const [key, isHex] = [parameter("key"), Boolean(parameter("hex"))];
   const load = async (signal: AbortSignal): Promise<LogRecord[]> => {
     if (key === undefined) return [];
-    const address = `${path`logs/${log.name}`}/keys/${isHex ? encodeHex(key) : encodeURIComponent(key)}?all=true&limit=${VERSIONS_MAX}`;
+    const address = `${path`logs/${log.name}`}/keys/${isHex ? encodeHex(key) : encodeURIComponent(key)}?all=true&partial=true&limit=${VERSIONS_MAX}`;
     return requestLines<LogRecord>(address, { signal }).catch((cause) =>
       toApiError(cause).code === "key-not-found" ? [] : Promise.reject(cause),
     );
