@@ -264,7 +264,13 @@ impl ServedPartition {
         let (reply, moved) = oneshot::channel();
         let request = StartRequest { start, reply: Some(reply) };
         if self.store.start_handlers.send(self.log.id(), request).is_err() {
-            return Ok(self.store.move_start(&self.log, start).await?);
+            return Ok(match self.store.move_start(&self.log, start).await {
+                // This makes room first.
+                Err(pyralog_log::LogError::DiskFull { .. }) => {
+                    self.store.remove_before(&self.log, start).await?
+                }
+                moved => moved?,
+            });
         }
         match tokio::time::timeout(START_TIMEOUT, moved).await {
             Ok(Ok(start)) => Ok(start),

@@ -37,6 +37,11 @@ impl SegmentFileWriter {
     /// Writes the tail and seals the active segment, unless it is empty.
     pub(crate) fn seal(&mut self, log: &PartitionLog) -> Result<(), LogError> {
         self.write_tail(log)?;
+        self.seal_without_tail(log)
+    }
+
+    /// Seals the active segment, unless it is empty. The tail will go to the next one.
+    pub(crate) fn seal_without_tail(&mut self, log: &PartitionLog) -> Result<(), LogError> {
         let Some(active) = self.active.clone().filter(|_| !self.is_empty()) else {
             return Ok(());
         };

@@ -4,7 +4,7 @@
 //! After a crash between the last two steps, recovery removes the files. After a crash before the
 //! first one, nothing has changed.
 
-use super::SegmentWriter;
+use super::{SegmentWriter, ignore_disk_full};
 use crate::checkpoint::PartitionCheckpoint;
 use crate::mutation::LogMutation;
 use crate::partition_log::PartitionLog;
@@ -37,18 +37,19 @@ impl SegmentWriter {
         log: &PartitionLog,
         action: RetentionAction,
     ) -> Result<Offset, LogError> {
-        // A segment keeps its space while a list has it, so only the offset is kept.
-        let sealed_end =
-            || log.segments_before(action.start).last().map(|it| it.extent(|it| it.end));
         let applied = self.seal_and_move_start(log, action);
-        if let Err(LogError::DiskFull { .. }) = applied
-            && let Some(end) = sealed_end()
-        {
-            // The active segment needs room for the tail and the seal. The sealed ones make that room.
-            self.move_start(log, end)?;
-            return self.seal_and_move_start(log, action);
+        if !matches!(applied, Err(LogError::DiskFull { .. })) {
+            return applied;
         }
-        applied
+        // The segments make the room that the tail needs. A seal without the tail may use the reserve.
+        if log.lock_file_writer().end <= action.start {
+            ignore_disk_full(self.seal_using(log, SegmentFileWriter::seal_without_tail))?;
+        }
+        // A segment keeps its space while a list has it, so only the offset is kept.
+        let end = log.segments_before(action.start).last().map(|it| it.extent(|it| it.end));
+        let Some(end) = end else { return applied };
+        self.move_start(log, end)?;
+        self.seal_and_move_start(log, action)
     }
 
     fn seal_and_move_start(
