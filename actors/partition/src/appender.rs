@@ -36,7 +36,8 @@ use producer_sequences::{
 use pyralog_bugs::ClusterBug;
 use pyralog_log::{
     AppendRequest, Appended, BatchAdmission, CommitterRequest, CommitterResponse,
-    PartitionGeneration, PartitionLog, ScarabIds, SequenceCheck, SessionBatch, SessionState,
+    PartitionGeneration, PartitionLog, ProducerSession, ScarabIds, SequenceCheck, SessionBatch,
+    SessionState,
 };
 use pyralog_model::{
     ApiError, BatchHeader, ErrorCode, HASHED_PRODUCER_ID_MIN, LeaderEpoch, Offset, ProducerEpoch,
@@ -126,6 +127,8 @@ impl PartitionAppender {
     ) -> PartitionAppender {
         let offsets = OffsetAllocator::begin_epoch(opened, epoch);
         let inherited_id = log.last_scarab_id();
+        let now = store.clock().monotonic();
+        let keys = KeyWindow::new(now, log.session_count(), log.hashed_session_capacity());
         PartitionAppender {
             log,
             store,
@@ -135,7 +138,7 @@ impl PartitionAppender {
             state: Mutex::new(AppendState {
                 offsets,
                 in_flight: InFlightSessions::default(),
-                keys: KeyWindow::default(),
+                keys,
                 transactions: InFlightTransactions::default(),
                 last_id: inherited_id,
                 hold: None,
@@ -181,6 +184,15 @@ impl PartitionAppender {
         let now = self.store.clock().monotonic();
         self.log.expire_idle_sessions(now, self.services.producer_id_expiration);
         self.state().in_flight.forget_refused();
+    }
+
+    /// A session as it will be if all appends in flight succeed.
+    pub fn session(&self, session: i64) -> Option<ProducerSession> {
+        let in_flight = self.state().in_flight.get(session);
+        in_flight.or_else(|| match self.log.session(session).0 {
+            SessionState::Known(stored) => Some(stored),
+            SessionState::Unknown => None,
+        })
     }
 
     /// Remembers a batch of an idempotent producer that was refused before it came here.

@@ -20,7 +20,7 @@ use pyralog_directory::FeatureLevel;
 use pyralog_model::{
     ErrorCode, HASHED_PRODUCER_ID_MIN, LogNumber, PartitionId, ProducerEpoch, with_session,
 };
-use pyralog_shen::{FoundSession, Shen};
+use pyralog_shen::{FoundSession, LogMetadata, Shen};
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
 
@@ -58,6 +58,8 @@ pub struct KeyedAppend {
     key: RequestHash,
     /// The records are placed as if the log had this many partitions.
     pub partitions: u32,
+    /// True until the first append, if `partitions` is only what the log had when the request began.
+    is_tentative: bool,
     /// The hash of all batches so far.
     digest: RequestHash,
     /// The number of batches so far, by partition.
@@ -67,24 +69,40 @@ pub struct KeyedAppend {
 }
 
 impl KeyedAppend {
-    /// `earlier` has the states of the key's first session. Without any, `partitions` applies.
+    /// `earlier` has the states of the key's first session. Without any, `partitions` applies, or those of the log.
     pub fn new(
-        log: LogNumber,
+        log: &LogMetadata,
         key: RequestHash,
-        partitions: u32,
+        partitions: Option<u32>,
         earlier: &[FoundSession],
     ) -> KeyedAppend {
         let first_partitions = earlier.first().map(|found| found.epoch.max(1).unsigned_abs());
+        let partitions = first_partitions.map(u32::from).or(partitions);
         let earlier =
             earlier.iter().map(|found| (found.partition.partition.0, found.last_sequence));
         KeyedAppend {
-            log,
+            log: log.number,
             key,
-            partitions: first_partitions.map_or(partitions, u32::from),
+            partitions: partitions.unwrap_or(log.partitions),
+            is_tentative: partitions.is_none(),
             digest: key,
             batches: BTreeMap::new(),
             earlier: earlier.collect(),
         }
+    }
+
+    /// Call this before each append.
+    ///
+    /// # Errors
+    /// The log has got more partitions before the first one. A repeat may have put the records there.
+    pub fn confirm_partitions(&mut self, shen: &Shen) -> Result<(), HttpError> {
+        if std::mem::take(&mut self.is_tentative)
+            && shen.view().log_by_number(self.log)?.partitions != self.partitions
+        {
+            let message = "the log has got more partitions during this append; send it again";
+            return Err(HttpError::new(ErrorCode::Unavailable, message));
+        }
+        Ok(())
     }
 
     /// Changes the sessions of the next batches. `is_end` says that no other ones follow.

@@ -109,7 +109,8 @@ pub async fn produce(
                 let ids = Vec::from_iter(log.partition_ids());
                 earlier = context.shen.records().find_session(&ids, session_of(key, 0)).await?;
             }
-            keyed = Some(KeyedAppend::new(log.number, key, partitions, &earlier));
+            let given = query.partitions.map(NonZeroU32::get);
+            keyed = Some(KeyedAppend::new(&log, key, given, &earlier));
         } else if query.partitions.is_none() {
             warning = Some(format!(
                 "until all nodes are upgraded, a repeat after a change of the log's partitions \
@@ -352,6 +353,9 @@ impl ProduceStream {
         };
         while self.pending.len() >= IN_FLIGHT_MAX || self.pending.iter().any(must_wait) {
             self.acknowledge_oldest().await?;
+        }
+        if let Some(keyed) = &mut self.keyed {
+            keyed.confirm_partitions(&self.context.shen)?;
         }
         let id = PartitionId::new(self.log.number.0, partition);
         let append = self.context.shen.records().append(id, vec![(header, batch)]).await?;

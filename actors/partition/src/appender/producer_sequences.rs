@@ -109,6 +109,11 @@ impl InFlightSessions {
             .is_some_and(|known| is_batch(known) || batch.follows(known))
     }
 
+    /// The session, if it has batches in flight.
+    pub(super) fn get(&self, session: i64) -> Option<ProducerSession> {
+        self.sessions.get(&session).map(|in_flight| in_flight.session.clone())
+    }
+
     /// Adds a batch that is queued. `stored` is the session's state in the log.
     pub(super) fn add(&mut self, batch: &SessionBatch, stored: SessionState) {
         let end = batch.base_offset.plus(u64::from(batch.records));

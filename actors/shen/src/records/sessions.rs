@@ -5,7 +5,6 @@ use super::all_nodes::PartitionHost;
 use crate::shen::Shen;
 use futures::future::try_join_all;
 use pyralog_cluster::{CallServiceId, NodeRequest};
-use pyralog_log::SessionState;
 use pyralog_model::{ApiError, NodeNumber, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -33,7 +32,7 @@ impl NodeRequest for FindSession {
 }
 
 impl Records {
-    /// The state of a session in those of the partitions that remember it.
+    /// The state of a session in those of the partitions that remember it, including batches in flight.
     ///
     /// # Errors
     /// A partition is not available, or its node does not support feature level 8.
@@ -58,7 +57,7 @@ impl Records {
                 PartitionHost::Peer(node) => remote.entry(node).or_default().push(partition),
                 PartitionHost::Here(_) => {
                     let served = self.confirmed(partition, began).await?;
-                    if let (SessionState::Known(known), _) = served.log.session(session) {
+                    if let Some(known) = served.appender.session(session) {
                         let (epoch, last_sequence) = (known.epoch(), known.last_sequence());
                         found.push(FoundSession { partition, epoch, last_sequence });
                     }
