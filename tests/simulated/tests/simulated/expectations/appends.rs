@@ -252,12 +252,13 @@ fn produce_leaves_a_frozen_server() {
     simulate(|| {
         let cluster = Cluster::plan().pyramids(3).start();
         cluster.log("orders").create(&[]);
-        disks().set_sync_delay(&cluster.data_dir("pyramid-1"), SECOND);
+        disks().set_sync_delay(cluster.folder(), SECOND);
         let producing = RunningCommand::start(cluster.command(&["produce", "orders"]), b"a\nb\n");
         let producing = std::thread::spawn(move || producing.finish());
         advance(500 * MILLISECOND);
         assert!(!producing.is_finished());
         cluster.pause("pyramid-1");
+        disks().set_sync_delay(cluster.folder(), Duration::ZERO);
         wait_until("the end of produce", || producing.is_finished());
         let ended = producing.join().unwrap();
         assert_eq!(ended.code, 0, "{ended:?}");
