@@ -3,13 +3,25 @@
 mod losses;
 mod partial_figures;
 
-use pyralog_simulated::simulate;
+use pyralog_simulated::{Cluster, SECOND, advance, simulate};
 use pyralog_tests::batch::{PlainRecord, encode};
 use pyralog_tests::kafka::{KafkaClient, code};
 use pyralog_tests::node::NodePlan;
 
 const START: i64 = -2;
 const END: i64 = -1;
+
+/// The only copy of `orders` is on `pyramid-2`. The internal logs that `prepare` creates are on `pyramid-1`.
+fn cluster_with_remote_orders(prepare: impl FnOnce(&Cluster)) -> Cluster {
+    let cluster = Cluster::plan().set("replication_factor", 1).start();
+    cluster.log("home").create(&[]);
+    prepare(&cluster);
+    cluster.add_pyramid();
+    // Just after its start, the new node may count as down.
+    advance(SECOND);
+    assert_eq!(cluster.log("orders").create(&[]).leader(), "pyramid-2");
+    cluster
+}
 
 #[test]
 fn offsets_are_found_by_timestamp_before_and_after_a_restart() {

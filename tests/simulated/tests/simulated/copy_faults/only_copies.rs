@@ -97,7 +97,6 @@ fn writes_need_no_coordinator_and_no_obelisk_after_a_crash() {
         note("the node remembers what the coordinators have missed");
         cluster.restart();
         cluster.start(HOME);
-        advance(SECOND);
         assert_eq!(committed(&cluster, "ahead"), 5);
 
         note("a later commit stays");
@@ -105,6 +104,28 @@ fn writes_need_no_coordinator_and_no_obelisk_after_a_crash() {
         cluster.restart();
         advance(5 * SECOND);
         assert_eq!(committed(&cluster, "ahead"), 35);
+    });
+}
+
+#[test]
+fn a_coordinator_that_returns_gives_out_no_offset_of_lost_records() {
+    simulate(|| {
+        let cluster = start(with_groups);
+        create_jobs(&cluster);
+        cluster.produce("jobs", ["old"; 5]);
+        let snapshot = Snapshot::of(&cluster, HOST);
+        cluster.produce("jobs", ["lost"; 20]);
+        commit(&cluster, "ahead", 25);
+        cluster.stop(HOME);
+        roll_back(&cluster, &snapshot);
+        cluster.produce("jobs", ["new"; 30]);
+        advance(10 * SECOND);
+        cluster.start(HOME);
+        assert_eq!(committed(&cluster, "ahead"), 5);
+
+        note("the offset stays readable without its log");
+        cluster.pause(HOST);
+        assert_eq!(committed(&cluster, "ahead"), 5);
     });
 }
 

@@ -2,7 +2,8 @@
 
 use super::mirror::{Mirror, bootstrap};
 use super::{PROMOTION_GAP, assert_has, send, source_with};
-use pyralog_simulated::{JsonValue, MILLISECOND, advance, eventually, simulate};
+use crate::queues::group::{Group, assert_warning};
+use pyralog_simulated::{JsonValue, MILLISECOND, MINUTE, advance, eventually, simulate};
 use serde_json::{Value, json};
 use std::thread;
 
@@ -25,6 +26,35 @@ fn new_producers_lose_nothing() {
         assert_eq!(offsets, Vec::from_iter((0..3).chain(PROMOTION_GAP + 3..PROMOTION_GAP + 6)));
         assert_eq!(new.try_consume("orders", 0, 50).unwrap().len(), 3);
         assert_eq!(new.sql("SELECT count(*), count(_value) FROM orders"), ["6,6"]);
+    });
+}
+
+#[test]
+fn the_gap_of_a_forced_promotion_is_neither_lag_nor_loss() {
+    simulate(|| {
+        let old = source_with(&["orders"], 0..3);
+        let new = Mirror::start(bootstrap(&old));
+        new.mirror("create");
+        new.wait_for_end("orders/0", 3);
+        old.destroy();
+        new.mirror("promote --accept-data-loss");
+        new.log("orders").alter(&[("retention.ms", "3600000")]);
+        send(&new, "orders", 3..5);
+        new.commit_offset("behind", "orders", 0, 1).unwrap();
+        new.commit_offset("current", "orders", 0, 3).unwrap();
+        let queue = Group::named(&new, "workers", "orders").create(&["--log=orders"]);
+        assert_eq!(queue.counts(["waiting"]), [Some(5)]);
+        assert_eq!(new.get("/v1/groups/behind")["offsets"][0]["lag"], 4);
+        assert_eq!(new.metric("pyralog_consumer_group_lag"), 6.0);
+        let figures = || new.sql("SELECT lag, expired FROM sys.group_offsets ORDER BY group_name");
+        assert_eq!(figures(), ["4,0", "2,0"]);
+        assert_has(new.run(&["log", "describe", "orders"]), "OFFSETS");
+
+        advance(21 * MINUTE);
+        new.delete_records("orders", 0, PROMOTION_GAP + 3).unwrap();
+        assert_eq!(figures(), ["2,2", "2,0"]);
+        assert_eq!(queue.counts(["waiting", "expired"]), [Some(2), Some(0)]);
+        assert_warning(&new, "unfinished records that `expired` omits");
     });
 }
 

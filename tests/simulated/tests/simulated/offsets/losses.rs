@@ -1,6 +1,8 @@
 //! Readers whose logs remove records before they are read, and readers that are away for long.
 
-use pyralog_simulated::{Cluster, MINUTE, advance, eventually, simulate};
+use super::cluster_with_remote_orders;
+use crate::queues::group::{assert_warning, warnings};
+use pyralog_simulated::{Cluster, MINUTE, SECOND, adjust_nodes, advance, eventually, simulate};
 use pyralog_tests::kafka::code;
 
 /// Lets retention remove all records of the log `orders`, which ends at this offset.
@@ -64,6 +66,73 @@ fn unread_records_that_retention_removes_stay_counted_when_the_group_goes_on() {
         producer.commit().unwrap();
         assert_eq!(cluster.committed_offset("billing", "orders", 0), Some(15));
         assert_expired(&cluster, 11);
+    });
+}
+
+#[test]
+fn a_loss_is_counted_although_its_partition_is_silent_during_the_commit() {
+    simulate(|| {
+        let cluster = cluster_with_remote_orders(|cluster| {
+            cluster.commit_offset("first", "home", 0, 0).unwrap();
+        });
+        cluster.run(&["group", "delete", "first"]);
+        cluster.produce("orders", ["old"; 10]);
+        cluster.commit_offset("billing", "orders", 0, 3).unwrap();
+        cluster.commit_offset("shipping", "orders", 0, 10).unwrap();
+        expire_orders(&cluster, 10);
+        cluster.produce("orders", ["new"; 5]);
+        cluster.pause("pyramid-2");
+        for (group, offset) in [("billing", 12), ("billing", 15), ("shipping", 15)] {
+            cluster.commit_offset(group, "orders", 0, offset).unwrap();
+        }
+        cluster.resume("pyramid-2");
+        advance(5 * SECOND);
+        assert_expired(&cluster, 7);
+
+        // The groups have read the later records, so their removal is no loss.
+        advance(21 * MINUTE);
+        expire_orders(&cluster, 15);
+        assert_expired(&cluster, 7);
+    });
+}
+
+#[test]
+fn the_removal_of_a_marker_after_the_last_record_is_no_loss() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        cluster.log("orders").create(&[("retention.ms", "3600000")]);
+        let mut producer = cluster.transactional_producer("seller");
+        producer.send_values("orders", 0, ["sold"; 3]).unwrap();
+        producer.commit().unwrap();
+        cluster.commit_offset("shipping", "orders", 0, 3).unwrap();
+        advance(21 * MINUTE);
+        cluster.restart();
+        expire_orders(&cluster, 4);
+        let expired = || cluster.sql("SELECT expired FROM sys.group_offsets");
+        assert_eq!(expired(), ["0"]);
+        assert!(!warnings(&cluster).contains("shipping"));
+
+        cluster.produce("orders", ["lost"]);
+        expire_orders(&cluster, 5);
+        assert_eq!(expired(), ["1"]);
+    });
+}
+
+#[test]
+fn a_group_that_a_full_coordinator_deletes_is_counted_and_named() {
+    simulate(|| {
+        adjust_nodes(|arguments, _| {
+            if let Some(pyramid) = &mut arguments.pyramid {
+                pyramid.group_settings.limits.groups_max = 1;
+            }
+        });
+        let cluster = Cluster::plan().set("group_offsets_retention", "1m").start();
+        cluster.log("orders").create(&[]);
+        cluster.commit_offset("idle", "orders", 0, 0).unwrap();
+        advance(21 * MINUTE);
+        assert_eq!(cluster.committed_offset("idle", "orders", 0), None);
+        assert_warning(&cluster, "nearly full: 1, most recently 'idle'");
+        assert_eq!(cluster.metric("pyralog_consumer_groups_evicted_total"), 1.0);
     });
 }
 

@@ -1,7 +1,10 @@
 //! A figure does not look complete if it lacks the part of a node or of a disk.
 
-use pyralog_simulated::{Cluster, CoordinatorKind, eventually, new_folder, simulate};
+use super::cluster_with_remote_orders;
+use crate::queues::group::Group;
+use pyralog_simulated::*;
 use serde_json::json;
+use std::thread;
 
 const PROGRAM: &str = "
 (defactor idle [] (receive :never -> (recur)))
@@ -57,6 +60,36 @@ fn the_figures_of_groups_are_unknown_while_a_partition_is_away() {
             let metrics = cluster.exchange_http(&node, "GET", "/metrics", "", None).unwrap().body;
             assert!(!metrics.contains("pyralog_share_locked{"), "{metrics}");
         }
+    });
+}
+
+#[test]
+fn the_locks_of_a_queue_are_unknown_while_only_its_partition_answers() {
+    simulate(|| {
+        let cluster = cluster_with_remote_orders(|cluster| {
+            Group::named(cluster, "workers", "orders").create(&[]);
+        });
+        let observer = cluster.url(&cluster.add_pyramid());
+        cluster.produce("orders", ["job"; 2]);
+        let queue = Group::named(&cluster, "workers", "orders").at("pyramid-2");
+        queue.accept(1);
+        note("the queue stops with its node, and needs seconds to load its state again");
+        cluster.stop("pyramid-2");
+        cluster.start("pyramid-2");
+        let [shard, leader] = ["pyramid-1", "pyramid-2"].map(|node| cluster.host(node));
+        network().add_delay(shard, leader, 600 * MILLISECOND);
+        network().add_delay(leader, shard, 600 * MILLISECOND);
+        advance(5 * SECOND);
+        let wait_for = |row: &str| {
+            let query = "SELECT count(*), sum(locked) FROM sys.share_partitions";
+            let rows = || cluster.run(&["sql", "-o", "csv", query, "--server", &observer]);
+            eventually(row, rows, |rows| rows.lines().nth(1) == Some(row));
+        };
+        wait_for("1,0");
+        let take = thread::spawn(move || queue.take_waiting());
+        wait_for("1,");
+        assert_eq!(take.join().unwrap().len(), 1);
+        wait_for("1,1");
     });
 }
 
