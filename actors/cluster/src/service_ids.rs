@@ -78,6 +78,8 @@ pub enum CallServiceId {
     GroupOffsets = 38,
     /// The consumer groups of a Pyramid that have lost unread records: `pyralog_groups`.
     GroupLosses = 39,
+    /// The ends of only copies after a crash that a coordinator of groups may lack: `pyralog_groups`.
+    CrashEnds = 45,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

@@ -228,7 +228,8 @@ impl Groups {
         let (Some(shen), Some(partitions)) = (&self.shen, &fetch.partitions) else { return Ok(()) };
         let (gate, number) = (&self.shared.recovery_gate, self.coordinator_of(&fetch.group));
         self.wait_for_coordinator(number).await?;
-        gate.admit_fetch(shen, number, partitions).await
+        gate.admit_fetch(shen, number, partitions).await?;
+        Box::pin(Transactions::new(self, shen).apply_crash_ends(number, partitions)).await
     }
 
     /// An offset of a deleted log counts only in a log that was restored from it.

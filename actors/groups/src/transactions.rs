@@ -42,6 +42,7 @@ impl Transactions {
     pub fn offer_services(&self) {
         self.offer_coordinator_service();
         self.offer_marker_service();
+        self.offer_crash_ends_service();
         RecoveryGate::offer_service(&self.shen);
     }
 

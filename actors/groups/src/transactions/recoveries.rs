@@ -243,7 +243,7 @@ impl Transactions {
 }
 
 /// Logs the offsets that a coordinator has lowered.
-fn reported(response: TransactionResponse) -> TransactionResult<Vec<LoweredOffset>> {
+pub(super) fn reported(response: TransactionResponse) -> TransactionResult<Vec<LoweredOffset>> {
     let TransactionResponse::Lowered(lowered) = response else { return Err(unexpected(&response)) };
     report_lowered(&lowered);
     Ok(lowered)
