@@ -337,7 +337,7 @@ fn describe(log: &LogDescription) -> String {
         format!("{columns}\nschema version {}\n\n", schema.version)
     });
     let header =
-        ["partition", "start", "high", "records", "size", "segments", "epoch", "leader", ""];
+        ["partition", "start", "high", "offsets", "size", "segments", "epoch", "leader", ""];
     let partitions =
         table(&header, &[0, 1, 2, 3, 4, 5, 6], log.partitions.iter().map(partition_row));
     let copies = (*replication_factor > 1).then(|| {
@@ -354,14 +354,14 @@ fn describe(log: &LogDescription) -> String {
 }
 
 fn partition_row(partition: &PartitionDescription) -> Vec<String> {
-    let records = partition.high.zip(partition.start).map(|(high, start)| high - start);
+    let offsets = partition.high.zip(partition.start).map(|(high, start)| high - start);
     let unknown_start =
-        records.is_none().then_some("its start needs the bucket; see `pyralog backup status`");
+        offsets.is_none().then_some("its start needs the bucket; see `pyralog backup status`");
     vec![
         partition.partition.to_string(),
         or_dash(partition.start),
         or_dash(partition.high),
-        or_dash(records),
+        or_dash(offsets),
         or_dash(partition.bytes.map(format_size)),
         or_dash(partition.segments),
         or_dash(partition.epoch),
