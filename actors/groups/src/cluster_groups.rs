@@ -17,9 +17,11 @@ use requests::{
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
+/// The lags that need reads of their logs are unknown after this time.
+const LAGS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The groups of one node that the warnings name.
 const WARNINGS_MAX: usize = 8;
 const UNCHECKED: &str =
@@ -130,6 +132,26 @@ impl ClusterGroups {
         }
     }
 
+    /// The lag of each offset, from the watermarks of its partition. `None` without a committed offset, or if it is unknown.
+    pub async fn lags(
+        &self,
+        offsets: &[PartitionOffset],
+        watermarks: &[Option<Watermarks>],
+    ) -> Vec<Option<u64>> {
+        let (deadline, mut lags) = (Instant::now() + LAGS_TIMEOUT, Vec::new());
+        for (PartitionOffset { partition, committed, .. }, ends) in offsets.iter().zip(watermarks) {
+            let log = self.shen.view().log(&partition.topic).map(|log| log.number);
+            let (Some(log), Some(committed), Some(ends)) = (log, committed, ends) else {
+                lags.push(None);
+                continue;
+            };
+            let (id, unread) =
+                (PartitionId::new(log.0, partition.partition), ends.unread(committed.offset));
+            lags.push(self.shen.records().count_without_gaps(id, unread, deadline).await);
+        }
+        lags
+    }
+
     /// How many offsets a partition has removed before the group committed them. `None` without a committed
     /// offset, and after a loss in a log in memory, whose offsets do not count records.
     pub fn expired(&self, offset: &PartitionOffset, watermarks: Watermarks) -> Option<u64> {
@@ -238,7 +260,15 @@ async fn warnings_of_own(groups: Groups) -> Result<Vec<String>, ApiError> {
     let others = (losses.len() > WARNINGS_MAX).then(|| {
         "more groups have lost unread offsets; see `expired` in sys.group_offsets".to_owned()
     });
-    Ok(named.chain(others).collect())
+    let evicted = groups.recent_eviction().map(|name| {
+        format!(
+            "a node has deleted idle groups and their offsets, because a coordinator is nearly full: {}, most \
+             recently '{}'; its log names all; delete the groups that are not needed",
+            groups.evictions(),
+            name.escape_debug()
+        )
+    });
+    Ok(named.chain(others).chain(evicted).collect())
 }
 
 async fn reserve_own(groups: Groups, request: ReserveName) -> Result<(), ApiError> {

@@ -5,9 +5,11 @@ use crate::coordinator::{CoordinatorCall, CoordinatorMessage};
 use crate::group_log::GroupLog;
 use crate::protocol::GroupError;
 use crate::state_machine::{GroupRequest, GroupResponse};
+use pyralog_env::MonotonicTime;
 use pyralog_model::{ApiError, ErrorCode};
 use ractor::ActorRef;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use tokio::sync::{Mutex, Semaphore, oneshot, watch};
 
@@ -42,6 +44,10 @@ pub(crate) struct CoordinatorSlot {
     /// Held during an append, also after the actor that started it has ended. A new actor takes
     /// it before it replays the log.
     pub(crate) append_lock: Arc<Mutex<()>>,
+    /// The idle groups that were deleted because the coordinator was nearly full.
+    pub(crate) evictions: AtomicU64,
+    /// The time and the name of the last of them.
+    pub(crate) last_eviction: watch::Sender<Option<(MonotonicTime, String)>>,
 }
 
 impl CoordinatorSlot {
@@ -50,6 +56,8 @@ impl CoordinatorSlot {
             status: watch::Sender::new(CoordinatorStatus::Stopped),
             requests: Arc::new(Semaphore::new(requests_max)),
             append_lock: Arc::default(),
+            evictions: AtomicU64::new(0),
+            last_eviction: watch::Sender::new(None),
         }
     }
 

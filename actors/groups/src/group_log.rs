@@ -5,7 +5,7 @@ mod shen;
 
 use crate::log_catalog::LogCatalog;
 use crate::lost_offsets::EarlierLosses;
-use crate::protocol::{LogStarts, TopicPartition};
+use crate::protocol::{EmptyRuns, LogStarts, TopicPartition};
 use crate::record::EncodedGroupRecord;
 use futures::future::BoxFuture;
 use pyralog_behaviour::{ChildSpec, SupervisorSpec};
@@ -99,6 +99,11 @@ pub trait GroupLogs: Debug + Send + Sync + 'static {
     /// The starts of those partitions that are available.
     fn log_starts(&self, _partitions: BTreeSet<TopicPartition>) -> BoxFuture<'_, LogStarts> {
         Box::pin(async { LogStarts::new() })
+    }
+
+    /// The runs without records after these committed offsets, in the logs with a limit of retention that can be read.
+    fn empty_runs(&self, _committed: BTreeSet<(TopicPartition, u64)>) -> BoxFuture<'_, EmptyRuns> {
+        Box::pin(async { EmptyRuns::new() })
     }
 
     /// True if the feature level allows the records that count expired offsets.

@@ -44,10 +44,10 @@ pub use lost_offsets::EarlierLosses;
 pub use mutation::GroupMutation;
 pub use protocol::{
     CommitOffsets, CommittedOffset, ConsumerGroupDescription, ConsumerHeartbeat,
-    ConsumerHeartbeatResult, DescribedConsumer, DescribedMember, ExpiredOffsets, FetchOffsets,
-    FetchingMember, GroupDescription, GroupError, GroupHeartbeat, GroupState, GroupSummary,
-    GroupTransaction, GroupType, JoinGroup, JoinGroupResult, JoinedMember, LeaveGroup,
-    LeavingMember, LogStart, LogStarts, LogVisibility, OffsetToCommit, Participant,
+    ConsumerHeartbeatResult, DescribedConsumer, DescribedMember, EmptyRuns, ExpiredOffsets,
+    FetchOffsets, FetchingMember, GroupDescription, GroupError, GroupHeartbeat, GroupState,
+    GroupSummary, GroupTransaction, GroupType, JoinGroup, JoinGroupResult, JoinedMember,
+    LeaveGroup, LeavingMember, LogStart, LogStarts, LogVisibility, OffsetToCommit, Participant,
     PartitionOffset, ProducerAction, ProducerRequest, ServerAssignor, SyncGroup, SyncGroupResult,
     TopicPartition, TransactionError, TransactionRequest, TransactionResponse, TransactionResult,
     TransactionSummary,

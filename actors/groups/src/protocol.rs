@@ -217,14 +217,27 @@ pub struct ExpiredOffsets {
     pub at_ms: i64,
     /// The number of their log.
     pub log: u64,
+    /// The offset from which the group went on while the start of its partition was unknown.
+    pub unchecked: Option<u64>,
+    /// The first of some offsets that had no records, so that their removal is no loss.
+    pub empty_start: u64,
+    /// The offset after those.
+    pub empty_end: u64,
 }
 
 impl ExpiredOffsets {
     /// The offsets between a committed offset and the start of its partition that `count` lacks.
     pub fn uncounted(&self, committed: i64, start: u64) -> u64 {
-        u64::try_from(committed).map_or(0, |next| start.saturating_sub(next.max(self.end)))
+        let Ok(next) = u64::try_from(committed) else { return 0 };
+        let first = self.unchecked.unwrap_or(next).min(next).max(self.end);
+        let empty = start.min(self.empty_end).saturating_sub(first.max(self.empty_start));
+        start.saturating_sub(first) - empty
     }
 }
+
+/// By partition and committed offset: the number of the log, and unread offsets that have no records.
+pub type EmptyRuns =
+    std::collections::BTreeMap<(TopicPartition, u64), (LogNumber, std::ops::Range<u64>)>;
 
 /// The first offset of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -42,6 +42,7 @@ use crate::protocol::FetchOffsets;
 use crate::stored_state::StoredState;
 pub(crate) use admin::dead_group;
 use context::CoordinatorContext;
+pub(crate) use expiry::LOSS_WARNING_TIME;
 use group::Group;
 pub use input::{
     CallerId, CoordinatorEffect, CoordinatorInput, CoordinatorTime, GroupRequest, GroupResponse,
@@ -81,7 +82,8 @@ impl GroupCoordinator {
             }
             CoordinatorInput::Catalog(catalog) => self.set_catalog(catalog),
             CoordinatorInput::LogsDeleted(logs) => self.delete_offsets_of_logs(&logs),
-            CoordinatorInput::LogStarts(starts) => self.note_first_losses(&starts),
+            CoordinatorInput::LogStarts(starts) => self.note_losses(&starts),
+            CoordinatorInput::EmptyRuns(runs) => self.note_empty_runs(&runs),
             CoordinatorInput::MarkersWritten { name, transaction } => {
                 self.markers_written(&name, transaction)
             }
@@ -127,8 +129,9 @@ impl GroupCoordinator {
         match request {
             GroupRequest::ReserveName(name) => self.reserve_name(caller, &name),
             GroupRequest::ReleaseName(name) => self.release_name(caller, &name),
-            GroupRequest::CountExpired(group, starts) => {
+            GroupRequest::CountExpired(group, starts, silent) => {
                 self.store_losses(&group, &starts, |_, _| true);
+                self.note_unchecked(&group, &silent);
                 self.context.respond(caller, Ok(GroupResponse::Done));
             }
             GroupRequest::ListPartitions => {

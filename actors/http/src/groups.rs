@@ -186,14 +186,18 @@ async fn group_details(
     let groups = ClusterGroups::new(&context.groups, &context.shen);
     let watermarks =
         groups.watermarks(partitions.keys().map(|it| (it.topic.as_str(), it.partition))).await;
-    let offset = |((offset, member), watermarks)| group_offset(&groups, offset, member, watermarks);
+    let (offsets, readers): (Vec<_>, Vec<_>) = partitions.into_values().unzip();
+    let lags = groups.lags(&offsets, &watermarks).await;
+    let offset = |(((offset, member), watermarks), lag)| {
+        group_offset(&groups, offset, member, watermarks, lag)
+    };
     GroupDetails {
         summary: list_entry(group.summary),
         generation: group.generation,
         assignor: group.protocol,
         leader: group.leader,
         members,
-        offsets: partitions.into_values().zip(watermarks).map(offset).collect(),
+        offsets: offsets.into_iter().zip(readers).zip(watermarks).zip(lags).map(offset).collect(),
         share: None,
     }
 }
@@ -213,6 +217,7 @@ fn group_offset(
     offset: PartitionOffset,
     member: Option<String>,
     watermarks: Option<Watermarks>,
+    lag: Option<u64>,
 ) -> GroupOffset {
     let expired = watermarks.and_then(|watermarks| groups.expired(&offset, watermarks));
     let TopicPartition { topic: log, partition } = offset.partition;
@@ -221,7 +226,6 @@ fn group_offset(
         None => (None, String::new()),
     };
     let end = watermarks.map(|watermarks| watermarks.high.0);
-    let lag = watermarks.zip(committed).map(|(watermarks, committed)| watermarks.lag(committed));
     GroupOffset { log, partition, committed, metadata, end, lag, expired, member }
 }
 

@@ -101,11 +101,9 @@ impl Watermarks {
         }
     }
 
-    /// How many records a consumer that committed this offset still has to read. Records before
-    /// the log start do not count.
-    pub fn lag(&self, committed: i64) -> u64 {
-        let next = u64::try_from(committed).unwrap_or(0).max(self.log_start.0);
-        self.high.0.saturating_sub(next)
+    /// The offsets that a consumer with this committed offset still has to read. Those before the log start do not count.
+    pub fn unread(&self, committed: i64) -> std::ops::Range<u64> {
+        u64::try_from(committed).unwrap_or(0).max(self.log_start.0)..self.high.0
     }
 }
 

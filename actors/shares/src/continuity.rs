@@ -3,7 +3,7 @@
 use crate::queue::stored::{EpochGap, QueueState};
 use crate::shares::Shares;
 use pyralog_model::{ApiError, Durability, LeaderEpoch, LogNumber, PartitionId};
-use pyralog_shen::{Watermarks, is_epoch_gap, last_epoch_with_gap_to};
+use pyralog_shen::{GAP_OFFSETS_MIN, Watermarks, is_epoch_gap, last_epoch_with_gap_to};
 
 /// Each write of a queue has its gaps. Only those since the last upload of its log are needed.
 const GAPS_MAX: usize = 16;
@@ -81,8 +81,8 @@ impl Shares {
         Ok(end)
     }
 
-    /// True if a log in memory may have lost records of a stored queue, in an unknown number. Such a log skips offsets
-    /// after a crash, and begins again after a restore.
+    /// True if a log may have lost records of a stored queue, in an unknown number. A log in memory skips offsets after a
+    /// crash, and begins again after a restore. In any log, very many removed offsets may include the gap of a promotion.
     pub(crate) fn has_unknown_loss(
         &self,
         id: PartitionId,
@@ -92,7 +92,8 @@ impl Shares {
         let may_have_skipped = epoch != now.epoch && now.log_start.0 > next;
         let was_restored = log == id.log && may_have_gone_back(epoch, now.epoch);
         let entry = self.shen.view().log_by_number(id.log);
-        (may_have_skipped || was_restored)
-            && entry.is_ok_and(|it| it.settings.durability == Durability::Memory)
+        now.log_start.0.saturating_sub(next) >= GAP_OFFSETS_MIN
+            || (may_have_skipped || was_restored)
+                && entry.is_ok_and(|it| it.settings.durability == Durability::Memory)
     }
 }

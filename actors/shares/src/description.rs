@@ -11,7 +11,7 @@ use crate::shard::requests::{
 use crate::shares::{Shares, unexpected_reply};
 use futures::{StreamExt, TryStreamExt, stream};
 use pyralog_api::{DiscardedRecords, ShareGroupDetails, SharePartition};
-use pyralog_model::{ApiError, Offset, PartitionId};
+use pyralog_model::{ApiError, NodeNumber, Offset, PartitionId};
 use pyralog_shen::{LogMetadata, Watermarks};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,8 +28,8 @@ const EPOCH_LOOKUPS_MAX: usize = 64;
 const LOSS_WARNING_MS: i64 = 24 * 3_600_000;
 const UNCHECKED: &str = "the share groups are not checked, because a partition of __share_group_state cannot be read now";
 const PROBLEM_KINDS: usize = 4;
-const UNKNOWN_LOSS: &str = "the log is in memory, and may have lost unfinished records that `expired` omits; \
-    keep jobs that must not be lost in a log with pyralog.durability=fsync";
+const UNKNOWN_LOSS: &str = "the log is in memory or may have had a gap, and may have lost unfinished records that `expired` omits; \
+    keep jobs that must not be lost in a log with pyralog.durability=fsync and a long retention";
 
 /// A partition, with what only this module needs.
 struct DescribedQueue {
@@ -174,7 +174,7 @@ impl Shares {
         };
         let partitions = Vec::from_iter(reports.iter().map(partitions_of));
         let ids = BTreeSet::from_iter(partitions.iter().flatten().map(|(_, id)| *id));
-        let (ends, mut live) = match ids.is_empty() {
+        let (ends, (mut live, observed)) = match ids.is_empty() {
             true => Default::default(),
             false => tokio::join!(self.ends(ids), self.observe(reports)),
         };
@@ -193,12 +193,27 @@ impl Shares {
         };
         let mut all = Vec::from_iter(reports.iter().zip(partitions).map(stored));
         let unchecked = self.forget_lost_offsets(&mut all, &ends).await;
-        let mut describe = |(key, stored): (QueueKey, QueueReport)| {
-            let ends =
-                ends.get(&key.id).filter(|_| !stored.is_evicted && !unchecked.contains(&key));
-            self.describe_queue(key.id, stored, ends, live.remove(&key).unwrap_or_default())
-        };
-        all.into_iter().map(|queues| queues.into_iter().map(&mut describe).collect()).collect()
+        let (deadline, mut groups) = (Instant::now() + LOOKUP_TIMEOUT, Vec::new());
+        for queues in all {
+            let mut described = Vec::new();
+            for (key, stored) in queues {
+                let ends =
+                    ends.get(&key.id).filter(|_| !stored.is_evicted && !unchecked.contains(&key));
+                // Without the locks, the waiting records are unknown too.
+                let is_observed = self.leader_of(key.id).is_ok_and(|it| observed.contains(&it));
+                let unread = match ends {
+                    Some(ends) if is_observed => {
+                        let offsets = stored.next.max(ends.log_start.0)..ends.high.0;
+                        self.all_nodes.records().count_without_gaps(key.id, offsets, deadline).await
+                    }
+                    _ => None,
+                };
+                let live = live.remove(&key).unwrap_or_default();
+                described.push(self.describe_queue(key.id, stored, ends, unread, live));
+            }
+            groups.push(described);
+        }
+        groups
     }
 
     /// Lowers the states that are older than a loss of records, and starts their queues. Returns those that it could not check.
@@ -285,9 +300,13 @@ impl Shares {
             let own = self.continued_queue(id, queues.remove(&start.partition).unwrap_or_default());
             let mut stored = own.unwrap_or_default();
             self.omit_from(group, &mut stored, start.offset).await?;
-            let unread = start.offset.saturating_sub(stored.next.max(ends?.log_start.0));
+            let offsets = stored.next.max(ends?.log_start.0)..start.offset;
+            let deadline = Instant::now() + LOOKUP_TIMEOUT;
+            // A warning of discarded records must not be too low.
+            let all = offsets.end.saturating_sub(offsets.start);
+            let unread = self.all_nodes.records().count_without_gaps(id, offsets, deadline).await;
             counts.push((!stored.is_evicted).then_some(DiscardedRecords {
-                waiting: stored.due + unread,
+                waiting: stored.due + unread.unwrap_or(all),
                 delayed: stored.delayed,
                 dead: stored.dead + stored.dying,
             }));
@@ -309,14 +328,19 @@ impl Shares {
         futures::future::join_all(lookups).await.into_iter().flatten().collect()
     }
 
-    async fn observe(&self, reports: &[GroupReport]) -> BTreeMap<QueueKey, LiveQueue> {
+    /// The running queues, and the nodes that have reported all of theirs.
+    async fn observe(
+        &self,
+        reports: &[GroupReport],
+    ) -> (BTreeMap<QueueKey, LiveQueue>, BTreeSet<NodeNumber>) {
         let replies = self
             .ask_all(LeaderRequest::Observe(reports.iter().map(|it| it.name.clone()).collect()))
             .await;
-        replies
-            .into_iter()
-            .flat_map(|it| if let LeaderReply::Observed(queues) = it { queues } else { Vec::new() })
-            .collect()
+        let nodes = replies.keys().copied().collect();
+        let queues = replies.into_values().flat_map(|it| {
+            if let LeaderReply::Observed(queues) = it { queues } else { Vec::new() }
+        });
+        (queues.collect(), nodes)
     }
 
     fn describe_queue(
@@ -324,11 +348,11 @@ impl Shares {
         id: PartitionId,
         stored: QueueReport,
         ends: Option<&Watermarks>,
+        unread: Option<u64>,
         live: LiveQueue,
     ) -> DescribedQueue {
         let (QueueReport { counts, next, .. }, log_start) =
             (stored.clone(), ends.map_or(0, |it| it.log_start.0));
-        let unread = ends.map(|it| it.high.0.saturating_sub(next.max(log_start)));
         let position = (stored.log_number, stored.epoch, next);
         let has_unknown_loss = ends.is_some_and(|it| self.has_unknown_loss(id, position, it));
         let removed = if has_unknown_loss { 0 } else { log_start.saturating_sub(next) };

@@ -4,11 +4,12 @@ use crate::partition::{LiveQueue, QueueKey, QueueMessage};
 use crate::queue::{Acknowledgement, LockOwner};
 use crate::shares::Shares;
 use crate::worker::{QueueCallError, ShareWorker, TakeLimits, TakeResults, call};
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use pyralog_access::Caller;
 use pyralog_cluster::{CallServiceId, NodeRequest};
 use pyralog_model::{ApiError, ErrorCode, NodeNumber, PartitionId, Remedy};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -44,7 +45,7 @@ pub(crate) enum LeaderRequest {
     Start(QueueKey),
     /// Lets the running queues of a group read its settings again, and notice a reset.
     Refresh(String),
-    /// The reply is `Observed`, with the running queues of these groups.
+    /// The reply is `Observed`, with the running queues of these groups. It fails if one of them does not answer.
     Observe(Vec<String>),
 }
 
@@ -127,7 +128,10 @@ impl Shares {
     }
 
     /// The replies of the Pyramids that answer in time.
-    pub(crate) async fn ask_all(&self, request: LeaderRequest) -> Vec<LeaderReply> {
+    pub(crate) async fn ask_all(
+        &self,
+        request: LeaderRequest,
+    ) -> BTreeMap<NodeNumber, LeaderReply> {
         let limit = OBSERVE_TIMEOUT
             + if let LeaderRequest::Refresh(_) = request {
                 REFRESH_TIMEOUT
@@ -140,11 +144,12 @@ impl Shares {
             true => self.answer_as_leader(request.clone()).await,
             false => self.shen.ask(node, request.clone()).await?,
         };
-        join_all(nodes.into_iter().map(|node| timeout(limit, ask(node))))
-            .await
+        let replies =
+            join_all(nodes.clone().into_iter().map(|node| timeout(limit, ask(node)))).await;
+        nodes
             .into_iter()
-            .flatten()
-            .flatten()
+            .zip(replies)
+            .filter_map(|(node, it)| Some((node, it.ok()?.ok()?)))
             .collect()
     }
 
@@ -195,13 +200,17 @@ impl Shares {
             LeaderRequest::Observe(mut groups) => {
                 groups.sort();
                 let observe = |(key, mailbox)| async move {
-                    Some((
-                        key,
-                        call(&mailbox, after(OBSERVE_TIMEOUT), QueueMessage::Observe).await.ok()?,
-                    ))
+                    match call(&mailbox, after(OBSERVE_TIMEOUT), QueueMessage::Observe).await {
+                        Ok(live) => Ok(Some((key, live))),
+                        Err(QueueCallError::Failed(error)) if error.code == ErrorCode::Timeout => {
+                            Err(error)
+                        }
+                        // The queue has ended, and its locks with it.
+                        Err(_) => Ok(None),
+                    }
                 };
                 let running = self.queues.find_all(|key| groups.binary_search(&key.group).is_ok());
-                let observed = join_all(running.into_iter().map(observe)).await;
+                let observed = try_join_all(running.into_iter().map(observe)).await?;
                 let all = observed.into_iter().flatten().chain(self.observe_refused());
                 return Ok(LeaderReply::Observed(all.collect()));
             }

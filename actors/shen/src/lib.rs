@@ -46,10 +46,10 @@ pub use pyralog_ouroboros::{is_epoch_gap, last_epoch_before_gap, last_epoch_with
 pub use pyralog_partition::DiskSpace;
 pub use pyralog_partition::{AppendResponse, FoundRecord, PendingAppend, Watermarks};
 pub use records::{
-    BatchRefusal, FindKey, Follower, FoundSession, HiddenBatches, InterruptedTransaction,
-    Leadership, PartitionTransaction, PartitionView, ProducedBatches, ReadResponse, ReaderBatch,
-    ReaderPins, RecordReader, Records, RecoveredPartition, StartedRead, ValidatedAppend,
-    ValidatedBatches, VisibleRecord,
+    BatchRefusal, FindKey, Follower, FoundSession, GAP_OFFSETS_MIN, HiddenBatches,
+    InterruptedTransaction, Leadership, PartitionTransaction, PartitionView, ProducedBatches,
+    ReadResponse, ReaderBatch, ReaderPins, RecordReader, Records, RecoveredPartition, StartedRead,
+    ValidatedAppend, ValidatedBatches, VisibleRecord,
 };
 pub use schema_log::{SchemaLog, last_retired_schema_id_in, schema_conflict};
 pub use shen::{NodeIdentity, Shen, ShenSettings};

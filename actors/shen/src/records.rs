@@ -4,7 +4,7 @@
 //! - `reads`, `find_key`: reads of batches and of keys. `following` waits for new records.
 //! - `cold`, `cold_keys`: the same for records that are only in the bucket.
 //! - `follower`: reads from a replica that does not lead.
-//! - `reader`: turns batches into the records that a reader may see.
+//! - `reader`: turns batches into the records that a reader may see. `gaps`: finds offsets without records.
 //! - `transactions`: markers and open transactions. `hidden`: those that a query must not see.
 //! - `pins`: holds compaction back for a reader. `sessions`: finds a producer session.
 //! - `recovered`: the steps after a partition has lost records.
@@ -19,6 +19,7 @@ mod failover;
 mod find_key;
 mod follower;
 mod following;
+mod gaps;
 mod hidden;
 mod leadership;
 mod mirrored;
@@ -36,6 +37,7 @@ pub use appends::ValidatedAppend;
 pub(crate) use failover::after_queueing;
 pub use find_key::FindKey;
 pub use follower::Follower;
+pub use gaps::GAP_OFFSETS_MIN;
 pub use hidden::HiddenBatches;
 pub use leadership::Leadership;
 pub use pins::ReaderPins;

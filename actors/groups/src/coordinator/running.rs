@@ -17,6 +17,7 @@ use pyralog_shen::FencedAppendError;
 use ractor::ActorRef;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -114,6 +115,10 @@ impl RunningCoordinator {
         let (now, logs) = (self.arguments.clock.monotonic(), Arc::clone(&self.arguments.logs));
         if now >= self.next_lookup && logs.stores_expired_offsets() {
             self.next_lookup = now + self.arguments.settings.retention_check_interval;
+            let (positions, to_search) = (self.state_machine.positions(), Arc::clone(&logs));
+            self.start_task(|_| async move {
+                CoordinatorInput::EmptyRuns(to_search.empty_runs(positions).await)
+            });
             let partitions = self.state_machine.partitions();
             self.start_task(|_| async move {
                 CoordinatorInput::LogStarts(logs.log_starts(partitions).await)
@@ -215,10 +220,14 @@ impl RunningCoordinator {
                     transactional_id = ?name,
                     "a transaction has timed out and is aborted; restart its producer if that hangs"
                 ),
-                CoordinatorEffect::ReportEviction(name) => tracing::warn!(
-                    group = ?name,
-                    "an idle group and its offsets are deleted, because its coordinator is nearly full"
-                ),
+                CoordinatorEffect::ReportEviction(name) => {
+                    tracing::warn!(
+                        group = ?name,
+                        "an idle group and its offsets are deleted, because its coordinator is nearly full"
+                    );
+                    self.arguments.slot.evictions.fetch_add(1, Ordering::Relaxed);
+                    self.arguments.slot.last_eviction.send_replace(Some((now.monotonic, name)));
+                }
                 CoordinatorEffect::LeaseIds(last) => self.start_task(|transactions| async move {
                     CoordinatorInput::IdsLeased(transactions.lease_ids(&last).await)
                 }),

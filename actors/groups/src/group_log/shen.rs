@@ -3,7 +3,7 @@
 use super::{GROUPS_LOG, GroupLog, GroupLogs, LogNumbers};
 use crate::log_catalog::{AssignableLog, LogCatalog, TopicId};
 use crate::lost_offsets::EarlierLosses;
-use crate::protocol::{LogStart, LogStarts, TopicPartition};
+use crate::protocol::{EmptyRuns, LogStart, LogStarts, TopicPartition};
 use crate::record::EncodedGroupRecord;
 use bytes::Bytes;
 use futures::FutureExt;
@@ -18,11 +18,12 @@ use pyralog_shen::{
     FencedAppendError, InternalLog, LedPartition, RetentionTime, SHARDS_DEFAULT, Shen,
     VisibleRecord,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 /// The size of a batch in bytes.
 const BATCH_BYTES: usize = 512 << 10;
@@ -30,6 +31,8 @@ const BATCH_BYTES: usize = 512 << 10;
 const SEGMENT_BYTES: u64 = 16 << 20;
 /// The level that adds the records that count expired offsets.
 const EXPIRED_OFFSETS_LEVEL: FeatureLevel = FeatureLevel(8);
+/// One search for offsets without records ends after this time, with what it has found.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(crate) struct ShenLogs {
@@ -147,6 +150,39 @@ impl GroupLogs for ShenLogs {
                 );
             }
             starts
+        })
+    }
+
+    fn empty_runs(&self, committed: BTreeSet<(TopicPartition, u64)>) -> BoxFuture<'_, EmptyRuns> {
+        Box::pin(async move {
+            let (shen, mut by_partition) =
+                (self.shen.for_all_nodes(), BTreeMap::<_, Vec<_>>::new());
+            for (partition, next) in committed {
+                let Some(log) = shen.view().log(&partition.topic) else { continue };
+                if partition.partition < log.partitions
+                    && log.settings.cleanup.has_retention_limit()
+                {
+                    let id = PartitionId::new(log.number.0, partition.partition);
+                    by_partition.entry(id).or_default().push((partition, next));
+                }
+            }
+            let ids = Vec::from_iter(by_partition.keys().copied());
+            let (ends, mut runs) = (shen.records().offsets(&ids).await, EmptyRuns::new());
+            let search = async {
+                for ((id, committed), ends) in by_partition.into_iter().zip(ends) {
+                    let Ok(ends) = ends else { continue };
+                    for (partition, next) in committed {
+                        if (ends.log_start.0..ends.high.0).contains(&next)
+                            && let Some(run) =
+                                shen.records().longest_empty_run(id, next..ends.high.0).await
+                        {
+                            runs.insert((partition, next), (id.log, run));
+                        }
+                    }
+                }
+            };
+            let _ = timeout(SEARCH_TIMEOUT, search).await;
+            runs
         })
     }
 

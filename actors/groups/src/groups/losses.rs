@@ -2,9 +2,10 @@
 
 use super::{GroupResult, Groups, unexpected_response};
 use crate::protocol::{CommitOffsets, OffsetToCommit};
-use crate::state_machine::{GroupRequest, GroupResponse};
+use crate::state_machine::{GroupRequest, GroupResponse, LOSS_WARNING_TIME};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -25,8 +26,9 @@ impl Groups {
         if partitions.is_empty() || !self.logs().stores_expired_offsets() {
             return;
         }
-        let lookup = timeout(LOOKUP_TIMEOUT, self.logs().log_starts(partitions));
+        let lookup = timeout(LOOKUP_TIMEOUT, self.logs().log_starts(partitions.clone()));
         let mut starts = lookup.await.unwrap_or_default();
+        let silent = partitions.into_iter().filter(|it| !starts.contains_key(it)).collect();
         for OffsetToCommit { partition, committed, .. } in &commit.offsets {
             // The consumer may have fetched the later records before they were removed.
             if let Some(start) = starts.get_mut(partition) {
@@ -35,8 +37,20 @@ impl Groups {
         }
         // If the coordinator is not available, the commit fails too.
         let _ = self
-            .call(&commit.group, GroupRequest::CountExpired(commit.group.clone(), starts))
+            .call(&commit.group, GroupRequest::CountExpired(commit.group.clone(), starts, silent))
             .await;
+    }
+
+    /// The idle groups that nearly full coordinators have deleted since the start of this node.
+    pub fn evictions(&self) -> u64 {
+        self.shared.slots.iter().map(|slot| slot.evictions.load(Ordering::Relaxed)).sum()
+    }
+
+    /// The last of these groups, while the status must mention it.
+    pub(crate) fn recent_eviction(&self) -> Option<String> {
+        let slots = self.shared.slots.iter();
+        let (at, name) = slots.filter_map(|slot| slot.last_eviction.borrow().clone()).max()?;
+        (self.clock().monotonic().since(at) < LOSS_WARNING_TIME).then_some(name)
     }
 
     /// The groups of this node that the status must mention, each with its number of expired offsets.

@@ -129,7 +129,15 @@ fn all_records() -> [GroupRecord; 17] {
         GroupRecord::Expired {
             group: "g".into(),
             partition,
-            value: ExpiredOffsets { count: 3, end: 9, at_ms: 4, log: 7 },
+            value: ExpiredOffsets {
+                count: 3,
+                end: 9,
+                at_ms: 4,
+                log: 7,
+                unchecked: Some(10),
+                empty_start: 11,
+                empty_end: 12,
+            },
         },
     ]
 }
@@ -169,7 +177,7 @@ fn the_encoding_does_not_change() {
         ("0105", Some("0102016706010b010a")),
         ("0105", Some("01020167060201016c08")),
         ("0105", Some("010201670603")),
-        ("01060167016c08", Some("0103090807")),
+        ("01060167016c08", Some("0103090807010a0b0c")),
     ];
     for (record, (key, value)) in all_records().iter().zip(expected) {
         let encoded = record.encode();

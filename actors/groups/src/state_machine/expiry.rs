@@ -8,20 +8,31 @@ use super::admin::deleted_offset;
 use super::context::AfterWrite;
 use super::input::{CallerId, CoordinatorEffect, GroupResponse};
 use super::timers::Timer;
-use crate::protocol::{ExpiredOffsets, LogStarts, TopicPartition};
+use crate::lost_offsets::committed_offsets;
+use crate::protocol::{EmptyRuns, ExpiredOffsets, LogStarts, TopicPartition};
 use crate::record::{GroupRecord, StoredOffset};
 use crate::stored_state::StoredGroup;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How long the status mentions a loss of a group that has gone on.
-const LOSS_WARNING_TIME: Duration = Duration::from_hours(24);
+pub(crate) const LOSS_WARNING_TIME: Duration = Duration::from_hours(24);
 
 impl GroupCoordinator {
     /// The partitions in which a group has an offset.
     pub fn partitions(&self) -> BTreeSet<TopicPartition> {
         let all = self.stored.groups().flat_map(|(_, group)| group.offsets.keys());
         BTreeSet::from_iter(all).into_iter().cloned().collect()
+    }
+
+    /// The offsets that some group has committed.
+    pub fn positions(&self) -> BTreeSet<(TopicPartition, u64)> {
+        let all = committed_offsets(&self.stored)
+            .filter_map(|((_, partition), it)| Some((partition, u64::try_from(it.offset).ok()?)));
+        BTreeSet::from_iter(all)
+            .into_iter()
+            .map(|(partition, next)| (partition.clone(), next))
+            .collect()
     }
 
     /// The losses of a group in a partition, if its start shows more than are stored.
@@ -46,6 +57,8 @@ impl GroupCoordinator {
             end: start.offset,
             at_ms: self.context.now.wall.latest.0,
             log: start.log.0,
+            unchecked: None,
+            ..known
         })
     }
 
@@ -59,23 +72,66 @@ impl GroupCoordinator {
         let Some(group) = self.stored.group(name) else { return };
         let partitions = group.offsets.keys().filter(|partition| is_wanted(group, partition));
         let records = Vec::from_iter(partitions.filter_map(|partition| {
-            let value = self.new_loss((name, group), partition, starts)?;
-            Some(GroupRecord::Expired {
-                group: name.to_owned(),
-                partition: partition.clone(),
-                value,
-            })
+            let checked = || {
+                let known = group.expired.get(partition).filter(|it| it.unchecked.is_some())?;
+                starts
+                    .contains_key(partition)
+                    .then_some(ExpiredOffsets { unchecked: None, ..*known })
+            };
+            let value = self.new_loss((name, group), partition, starts).or_else(checked)?;
+            Some(expired_record(name, partition, value))
         }));
+        self.write_if_any(records);
+    }
+
+    /// Keeps the offsets that a commit replaces while their partitions are silent, so that a later lookup finds the loss.
+    pub(super) fn note_unchecked(&mut self, name: &str, silent: &BTreeSet<TopicPartition>) {
+        let Some(group) = self.stored.group(name) else { return };
+        let records = Vec::from_iter(silent.iter().filter_map(|partition| {
+            let stored = group.offsets.get(partition)?;
+            let known = group.expired.get(partition).copied().unwrap_or_default();
+            let unchecked = Some(u64::try_from(stored.offset).ok()?);
+            let log = known.log.max(stored.log?.0);
+            let value = ExpiredOffsets { unchecked, log, ..known };
+            known.unchecked.is_none().then(|| expired_record(name, partition, value))
+        }));
+        self.write_if_any(records);
+    }
+
+    /// Stores which offsets have no records, because nothing shows that after their removal.
+    pub(super) fn note_empty_runs(&mut self, runs: &EmptyRuns) {
+        let records = committed_offsets(&self.stored).filter_map(|((name, partition), stored)| {
+            let next = u64::try_from(stored.offset).ok()?;
+            let (log, run) = runs.get(&(partition.clone(), next))?;
+            let known =
+                self.stored.group(name)?.expired.get(partition).copied().unwrap_or_default();
+            let value =
+                ExpiredOffsets { empty_start: run.start, empty_end: run.end, log: log.0, ..known };
+            // After a recovery, new records can have the offsets of a known run.
+            let is_news = value != known && (!run.is_empty() || known.empty_end > next);
+            (is_news && stored.is_of(Some(*log)) && self.context.last_pending_write(name).is_none())
+                .then(|| expired_record(name, partition, value))
+        });
+        let records = Vec::from_iter(records);
+        self.write_if_any(records);
+    }
+
+    fn write_if_any(&mut self, records: Vec<GroupRecord>) {
         if !records.is_empty() {
             self.context.write(records, AfterWrite::Nothing);
         }
     }
 
-    /// Stores when idle groups have lost their positions. Further losses would postpone the expiry for ever.
-    pub(super) fn note_first_losses(&mut self, starts: &LogStarts) {
+    /// Checks the commits that found their partitions silent, and stores when idle groups have lost their positions.
+    /// Further losses would postpone the expiry for ever.
+    pub(super) fn note_losses(&mut self, starts: &LogStarts) {
+        let with_counts = self.stored.groups().filter(|(_, group)| !group.expired.is_empty());
+        for name in Vec::from_iter(with_counts.map(|(name, _)| name.clone())) {
+            self.store_losses(&name, starts, is_unchecked);
+        }
         for (name, _) in self.idle_groups() {
             self.store_losses(&name, starts, |group, partition| {
-                lost_at_ms(group, partition).is_none()
+                lost_at_ms(group, partition).is_none() && !is_unchecked(group, partition)
             });
         }
     }
@@ -157,6 +213,14 @@ impl GroupCoordinator {
             self.context.write(records, AfterWrite::Nothing);
         }
     }
+}
+
+fn expired_record(name: &str, partition: &TopicPartition, value: ExpiredOffsets) -> GroupRecord {
+    GroupRecord::Expired { group: name.to_owned(), partition: partition.clone(), value }
+}
+
+fn is_unchecked(group: &StoredGroup, partition: &TopicPartition) -> bool {
+    group.expired.get(partition).is_some_and(|known| known.unchecked.is_some())
 }
 
 /// Since when the committed offset is known to be no position in its partition.

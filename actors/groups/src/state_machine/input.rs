@@ -74,8 +74,9 @@ pub enum GroupRequest {
     ReserveName(String),
     /// The response is `Done`, or `NotFound` if the name was not reserved.
     ReleaseName(String),
-    /// Stores how many offsets before these starts a group has not read. The response is `Done`, at once.
-    CountExpired(String, LogStarts),
+    /// Stores how many offsets before these starts a group has not read, and which partitions gave no start.
+    /// The response is `Done`, at once.
+    CountExpired(String, LogStarts, BTreeSet<TopicPartition>),
     /// The response is `Partitions`.
     ListPartitions,
     /// The response is `Losses`.
@@ -181,6 +182,8 @@ pub enum CoordinatorInput {
     LogsDeleted(BTreeSet<LogIdentity>),
     /// The starts of partitions, after a periodic lookup.
     LogStarts(LogStarts),
+    /// The offsets without records that groups have yet to pass, after a periodic search.
+    EmptyRuns(EmptyRuns),
     /// The current logs. It must be the first input if there are groups of the type `consumer`.
     Catalog(Arc<LogCatalog>),
     /// All participants have committed the marker of `SendMarkers`.

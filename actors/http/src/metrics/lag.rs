@@ -19,7 +19,7 @@ struct PartitionLag {
     group: String,
     log: String,
     partition: u32,
-    lag: u64,
+    lag: Option<u64>,
     expired: Option<u64>,
 }
 
@@ -30,6 +30,13 @@ pub async fn write_group_lags(context: &HttpContext, page: &mut PrometheusPage) 
     let mut lags = Vec::new();
     let is_complete = collect_lags(groups, shen, &mut lags).await;
     write_lags(&lags, is_complete, page);
+    let help = "Idle groups that were deleted, because their coordinator was nearly full.";
+    page.metrics(&[(
+        "pyralog_consumer_groups_evicted_total",
+        "counter",
+        help,
+        &groups.evictions(),
+    )]);
 }
 
 /// The sum of these lags. `None` if some are missing.
@@ -37,14 +44,13 @@ pub async fn total_lag(context: &HttpContext) -> Option<u64> {
     let mut lags = Vec::new();
     let is_complete =
         collect_lags(context.groups.as_ref()?, context.shen.as_ref()?, &mut lags).await;
-    is_complete.then(|| lags.iter().map(|series| series.lag).sum())
+    is_complete.then(|| lags.iter().filter_map(|series| series.lag).sum())
 }
 
 /// An offset that a group has committed.
 struct CommittedOffset {
     group: String,
     id: PartitionId,
-    next: i64,
     offset: PartitionOffset,
 }
 
@@ -62,17 +68,16 @@ async fn collect_lags(groups: &Groups, shen: &Shen, lags: &mut Vec<PartitionLag>
         return false;
     };
     let all_groups = ClusterGroups::new(groups, shen);
-    for (committed, watermarks) in committed.into_iter().zip(watermarks) {
-        let CommittedOffset { group, id, next, offset } = committed;
-        match watermarks {
-            Ok(watermarks) => {
-                let (lag, expired) =
-                    (watermarks.lag(next), all_groups.expired(&offset, watermarks));
-                let (log, partition) = (offset.partition.topic, id.partition.0);
-                lags.push(PartitionLag { group, log, partition, lag, expired });
-            }
-            Err(_) => is_complete = false,
-        }
+    let watermarks = Vec::from_iter(watermarks.into_iter().map(Result::ok));
+    let (names, offsets): (Vec<_>, Vec<_>) =
+        committed.into_iter().map(|it| (it.group, it.offset)).unzip();
+    let counts = all_groups.lags(&offsets, &watermarks).await;
+    let figures = watermarks.into_iter().zip(counts);
+    for ((group, offset), (watermarks, lag)) in names.into_iter().zip(offsets).zip(figures) {
+        is_complete &= lag.is_some();
+        let expired = watermarks.and_then(|watermarks| all_groups.expired(&offset, watermarks));
+        let (log, partition) = (offset.partition.topic, offset.partition.partition);
+        lags.push(PartitionLag { group, log, partition, lag, expired });
     }
     is_complete
 }
@@ -111,10 +116,10 @@ async fn collect_offsets(
 
 /// `None` if there is no committed offset, or the partition does not exist.
 fn existing(shen: &Shen, group: &str, offset: PartitionOffset) -> Option<CommittedOffset> {
-    let (of, next) = (&offset.partition, offset.committed.as_ref()?.offset);
+    let of = offset.committed.as_ref().map(|_| &offset.partition)?;
     let log = shen.view().log(&of.topic).filter(|log| of.partition < log.partitions)?;
     let id = PartitionId::new(log.number.0, of.partition);
-    Some(CommittedOffset { group: group.to_owned(), id, next, offset })
+    Some(CommittedOffset { group: group.to_owned(), id, offset })
 }
 
 fn write_lags(lags: &[PartitionLag], is_complete: bool, page: &mut PrometheusPage) {
@@ -133,7 +138,7 @@ fn write_lags(lags: &[PartitionLag], is_complete: bool, page: &mut PrometheusPag
         }
     };
     let help = "Records of the partition that the group has not read yet.";
-    write("pyralog_consumer_group_lag", "gauge", help, |series| Some(series.lag));
+    write("pyralog_consumer_group_lag", "gauge", help, |series| series.lag);
     let help = "Offsets that the log has removed before the group committed them.";
     write("pyralog_consumer_group_expired_total", "counter", help, |series| series.expired);
     page.metrics(&[(
@@ -154,7 +159,7 @@ mod tests {
             group: group.to_owned(),
             log: "flights".to_owned(),
             partition: 3,
-            lag,
+            lag: Some(lag),
             expired: None,
         };
         let mut page = PrometheusPage::default();

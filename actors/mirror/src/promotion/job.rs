@@ -19,7 +19,7 @@ use tokio::sync::watch;
 pub(crate) const PROMOTION_JOB: &str = "promotion";
 /// A forced promotion leaves this many offsets empty after the last known end of the source. So a reader whose stored
 /// offset is past the copied records skips no new one.
-const FORCED_GAP: u64 = 1 << 30;
+const FORCED_GAP: u64 = pyralog_shen::GAP_OFFSETS_MIN;
 /// A source cannot make the gap larger than this.
 const KNOWN_LAG_MAX: u64 = 1 << 40;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);

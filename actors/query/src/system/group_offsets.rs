@@ -65,8 +65,9 @@ async fn of_group(sources: SystemSources, group: String) -> Result<Vec<Row>, Api
     offsets.sort_by(|a, b| a.partition.cmp(&b.partition));
     let partitions = offsets.iter().map(|o| (&*o.partition.topic, o.partition.partition));
     let watermarks = groups.watermarks(partitions).await;
-    let rows = offsets.iter().zip(watermarks);
-    Ok(rows.filter_map(|(offset, watermarks)| row(&groups, &group, offset, watermarks)).collect())
+    let lags = groups.lags(&offsets, &watermarks).await;
+    let rows = offsets.iter().zip(watermarks).zip(lags);
+    Ok(rows.filter_map(|((offset, ends), lag)| row(&groups, &group, offset, ends, lag)).collect())
 }
 
 fn row(
@@ -74,6 +75,7 @@ fn row(
     group: &str,
     offset: &PartitionOffset,
     watermarks: Option<Watermarks>,
+    lag: Option<u64>,
 ) -> Option<Row> {
     let at = offset.committed.as_ref()?;
     Some(vec![
@@ -82,7 +84,7 @@ fn row(
         number(offset.partition.partition),
         number(at.offset),
         optional_number(watermarks.map(|watermarks| watermarks.high.0)),
-        optional_number(watermarks.map(|watermarks| watermarks.lag(at.offset))),
+        optional_number(lag),
         Some(at.metadata.as_str()).filter(|text| !text.is_empty()).into(),
         optional_number(watermarks.and_then(|watermarks| groups.expired(offset, watermarks))),
     ])

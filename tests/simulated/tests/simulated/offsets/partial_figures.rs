@@ -69,7 +69,6 @@ fn the_locks_of_a_queue_are_unknown_while_only_its_partition_answers() {
         let cluster = cluster_with_remote_orders(|cluster| {
             Group::named(cluster, "workers", "orders").create(&[]);
         });
-        let observer = cluster.url(&cluster.add_pyramid());
         cluster.produce("orders", ["job"; 2]);
         let queue = Group::named(&cluster, "workers", "orders").at("pyramid-2");
         queue.accept(1);
@@ -77,19 +76,16 @@ fn the_locks_of_a_queue_are_unknown_while_only_its_partition_answers() {
         cluster.stop("pyramid-2");
         cluster.start("pyramid-2");
         let [shard, leader] = ["pyramid-1", "pyramid-2"].map(|node| cluster.host(node));
-        network().add_delay(shard, leader, 600 * MILLISECOND);
-        network().add_delay(leader, shard, 600 * MILLISECOND);
+        let rows = || cluster.sql("SELECT count(*), sum(locked) FROM sys.share_partitions");
+        eventually("no lock", rows, |rows| *rows == ["1,0"]);
+        network().add_delay(shard, leader, 350 * MILLISECOND);
+        network().add_delay(leader, shard, 350 * MILLISECOND);
         advance(5 * SECOND);
-        let wait_for = |row: &str| {
-            let query = "SELECT count(*), sum(locked) FROM sys.share_partitions";
-            let rows = || cluster.run(&["sql", "-o", "csv", query, "--server", &observer]);
-            eventually(row, rows, |rows| rows.lines().nth(1) == Some(row));
-        };
-        wait_for("1,0");
+        eventually("no lock", rows, |rows| *rows == ["1,0"]);
         let take = thread::spawn(move || queue.take_waiting());
-        wait_for("1,");
+        assert_eq!(rows(), ["1,"]);
         assert_eq!(take.join().unwrap().len(), 1);
-        wait_for("1,1");
+        eventually("the lock", rows, |rows| *rows == ["1,1"]);
     });
 }
 
