@@ -44,6 +44,29 @@ fn the_last_append_of_a_key_wins_whatever_its_timestamp() {
     });
 }
 
+/// After a quick restart, the ids of a node begin ahead of the time.
+#[test]
+fn the_last_append_of_a_key_wins_just_after_a_restart() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(2).start();
+        let log = cluster.log("orders").create_with(&[], json!({ "partitions": 2 }));
+        let write = |partition: usize, value: &str| {
+            let record = json!({ "key": "a", "value": value, "partition": partition });
+            cluster.request_retrying("POST", "/v1/logs/orders/records", record).ok();
+        };
+        let restarted = log.leader_of(0);
+        assert_ne!(restarted, log.leader_of(1));
+        write(0, "first");
+        cluster.kill(&restarted);
+        cluster.start(&restarted);
+        write(0, "old");
+        advance(100 * MILLISECOND);
+        write(1, "new");
+        assert_eq!(log.value("a").as_deref(), Some("new"));
+        assert_eq!(cluster.sql("SELECT text(_value) FROM latest.orders"), ["new"]);
+    });
+}
+
 #[test]
 fn a_compacted_log_with_records_gets_no_more_partitions() {
     simulate(|| {

@@ -78,6 +78,20 @@ fn retention_keeps_what_the_source_serves() {
 }
 
 #[test]
+fn the_logs_of_a_deleted_mirror_follow_their_own_retention() {
+    simulate(|| {
+        let broker = start_broker_with_retention();
+        let new = Mirror::start(broker.address);
+        new.mirror("create --groups=");
+        new.wait_for_end("expired/0", 5);
+        new.wait_for_end("chosen/0", 5);
+        new.mirror("delete");
+        eventually("the retention", || new.offset_at("expired", 0, -2), |start| *start == Ok(5));
+        assert_eq!(new.offset_at("chosen", 0, -2), Ok(0));
+    });
+}
+
+#[test]
 fn retention_follows_the_source_on_a_full_disk() {
     simulate(|| {
         let broker = start_broker_with_retention();

@@ -33,6 +33,14 @@ fn an_append_that_would_guess_is_not_deployed() {
             let text = format!("(defn store [document] (append :out {data}))");
             assert_refused(node.client.try_deploy("t", &text), "program-invalid", cause);
         }
+        for call in ["(apply append [:out document])", "(run! (partial insert! :out) [document])"] {
+            let text = format!("(defn store [document] {call})");
+            assert_refused(
+                node.client.try_deploy("t", &text),
+                "program-invalid",
+                "the data decides",
+            );
+        }
         node.client.deploy("t", "(defn store [n] (append :out {:key 1 :value n}))");
         node.stop();
     });

@@ -121,7 +121,9 @@ fn a_copied_record_arrives_whole() {
         assert!(refused.contains("timestamp-invalid"), "{refused}");
         let deployed = client.deploy(
             "t",
-            "(deftrigger copy :on :in [r] (append-record :new r) (apply append [:old r]))\n\
+            "(deftrigger copy :on :in [r] (append-record :new r)\n\
+           (append :old {:key (:key r) :value (:value r) :timestamp (:timestamp r) :offset 0 :partition 0\n\
+                         :headers (:headers r) :header-list (:header-list r)}))\n\
          (deftrigger late :on :in :on-fault :skip [r] (append-record :recent r))\n\
          (append-record :by_process (first (read :in)))",
         );

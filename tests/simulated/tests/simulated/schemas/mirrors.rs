@@ -5,6 +5,7 @@ use super::registry::{
     versions,
 };
 use pyralog_simulated::*;
+use pyralog_tests::batch::PlainRecord;
 use serde_json::{Value, json};
 use std::fs;
 
@@ -79,6 +80,62 @@ fn no_new_schema_gets_an_id_of_a_registry_that_is_not_copied() {
         let own = new.register("refunds-value", "b");
         assert_eq!(new.sql(FIELDS_QUERY), [",,", ",,"]);
         assert!(own > high, "{own}");
+    });
+}
+
+#[test]
+fn no_new_schema_follows_a_high_id_that_was_imported() {
+    simulate(|| {
+        let (imported, next) = (1_500_000_000, 1_500_000_001);
+        let old = start_source_with_ids(&[imported, next]);
+        let new = start_target(&old);
+        new.run(CREATE);
+        wait_for_end(&new, "orders", 2);
+        new.run(&["mirror", "promote", "old"]);
+        new.run(&["mirror", "delete", "old"]);
+        new.registry("PUT", "/mode/orders-value", json!({ "mode": "IMPORT" })).ok();
+        let import = json!({ "schema": schema("a"), "id": imported });
+        new.registry("POST", &versions("orders-value"), import).ok();
+        new.register("refunds-value", "b");
+        assert_eq!(new.sql(FIELDS_QUERY), ["1,,", ",,"]);
+    });
+}
+
+/// Appends a record without a schema in its value.
+fn produce_key(source: &Cluster, key: Vec<u8>) {
+    let record = PlainRecord { timestamp: now_ms(), key: Some(key), value: Some("x".into()) };
+    source.producer().send("orders", 0, &[record]).unwrap();
+}
+
+#[test]
+fn no_new_schema_gets_an_id_of_a_mirrored_key() {
+    simulate(|| {
+        let old = start_source_with_ids(&[]);
+        produce_key(&old, framed(1, 1));
+        let new = start_target(&old);
+        new.run(CREATE);
+        wait_for_end(&new, "orders", 1);
+        new.run(&["mirror", "promote", "old"]);
+        new.run(&["mirror", "delete", "old"]);
+        assert_ne!(new.register("orders-key", "b"), 1);
+    });
+}
+
+#[test]
+fn a_key_whose_id_has_a_schema_here_stops_its_partition_unless_it_is_a_number() {
+    simulate(|| {
+        let number = |id: i64| (id << 24).to_be_bytes().to_vec();
+        for (subject, key) in [("refunds-key", framed(2, 1)), ("orders-key", number(2))] {
+            let old = start_source_with_ids(&[]);
+            let new = start_target(&old);
+            assert_eq!([new.register("refunds-value", "a"), new.register(subject, "b")], [1, 2]);
+            produce_key(&old, number(1));
+            new.run(CREATE);
+            wait_for_end(&new, "orders", 1);
+            produce_key(&old, key);
+            wait_for_stop(&new, 2, 1);
+            [old, new].iter().for_each(Cluster::destroy);
+        }
     });
 }
 
