@@ -72,6 +72,11 @@ impl RecordReplies {
         evicted
     }
 
+    /// Evicts all replies.
+    pub(crate) fn take(&mut self) -> Vec<CachedReply> {
+        std::mem::take(&mut self.0).into()
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         self.0.iter().map(CachedReply::bytes).sum()
     }

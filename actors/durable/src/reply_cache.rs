@@ -139,7 +139,7 @@ impl ReplyCache {
         while self.replies.len() > CALLERS_MAX || bytes > CACHE_BYTES_MAX {
             let Some(oldest) = self.replies.pop_front() else { break };
             bytes -= oldest.bytes();
-            self.note_evicted(&oldest);
+            self.forgotten_until = self.forgotten_until.max(Some(oldest.timestamp));
             evicted.push(oldest);
         }
         evicted
@@ -148,11 +148,6 @@ impl ReplyCache {
     /// The time of the last reply.
     pub(crate) fn newest_ms(&self) -> Option<i64> {
         self.replies.back().map(|reply| reply.timestamp)
-    }
-
-    /// Notes a reply that the actor no longer has in memory.
-    pub(crate) fn note_evicted(&mut self, reply: &CachedReply) {
-        self.forgotten_until = self.forgotten_until.max(Some(reply.timestamp));
     }
 
     pub(crate) fn forgotten_until(&self) -> Option<i64> {

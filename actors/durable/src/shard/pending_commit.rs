@@ -106,7 +106,6 @@ impl<'a> PendingCommit<'a> {
             && let Some(reply) = reply.take()
         {
             evicted = history.extras_mut().record_replies.insert(&call, reply);
-            evicted.iter().for_each(|reply| history.replies.note_evicted(reply));
         }
         let (mut record, history) =
             guarded(self.actor, || history.next(change, reply, kind, node.mutation))?;
@@ -128,7 +127,8 @@ impl<'a> PendingCommit<'a> {
         if self.history.exists() || self.history.revision == 0 {
             // The actor has begun again, or is removed already.
         } else if self.history.revision == revision && !has_recent_reply {
-            self.push(ActorRecord::default(), ActorHistory::default());
+            let evicted = self.history.extras_mut().record_replies.take();
+            self.push(ActorRecord { evicted, ..ActorRecord::default() }, ActorHistory::default());
         } else {
             self.remove_when_forgotten(now_ms);
         }

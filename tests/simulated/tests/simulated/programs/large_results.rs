@@ -1,7 +1,7 @@
 //! Results that exceed a limit of memory.
 
 use super::DevNode;
-use pyralog_simulated::{Cluster, MINUTE, OBELISK, advance, simulate};
+use pyralog_simulated::{Cluster, MINUTE, advance, simulate};
 use pyralog_tests::programs::{ProgramClient, assert_refused};
 use serde_json::json;
 
@@ -51,7 +51,7 @@ fn the_calls_of_a_trigger_that_is_stopped_for_days_run_once() {
         client.produce("payments", [json!({ "value": "late" })]).unwrap();
         client.wait_for_rows("SELECT state FROM sys.triggers", &json!([["stopped"]]));
         for _ in 0..2 {
-            ["pyramid-1", OBELISK].into_iter().for_each(|node| cluster.stop(node));
+            cluster.stop("pyramid-1");
             advance(25 * 60 * MINUTE);
             cluster.start_all();
             // The sweep begins after five minutes.
