@@ -306,7 +306,10 @@ impl<'a> Compiler<'a> {
             }
             None => match self.record_use(self.loader.resolve(name)) {
                 Some(Resolved::Global(g)) => self.produce(to, |d| Operation::Global { d, g }),
-                Some(Resolved::Native(native)) => self.constant(&Value::Native(native), to),
+                Some(Resolved::Native(native)) => {
+                    self.check_native_value(native);
+                    self.constant(&Value::Native(native), to)
+                }
                 Some(Resolved::Macro(_) | Resolved::Special(_)) => Err(self
                     .error(format!("'{name}' is a macro or a special form and has no value"))
                     .help(format!("call it, as in `({name} …)`, or wrap it in a function"))),

@@ -117,6 +117,13 @@ impl Compiler<'_> {
         Ok(None)
     }
 
+    /// Checks a native function that is passed on, so that its arguments are unknown.
+    pub(super) fn check_native_value(&mut self, native: &Native) {
+        if matches!(native.name, "append" | "insert!") {
+            self.warn_of_append("the data decides whether this appends a record or a value");
+        }
+    }
+
     fn check_record(&mut self, form: &Value) -> Compiled {
         if self.known_value(form)? == Some(KnownValue::NoMap) {
             let error = self.error("`append-record` needs a map");
