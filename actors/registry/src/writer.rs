@@ -118,6 +118,8 @@ impl WriterJob {
         let is_whole = !is_empty
             && losses == 0
             && state.last_id() >= foreign
+            // The source of a mirror gives its next schemas the ids after an imported one.
+            && (foreign == 0 || !state.is_imported(state.last_id()))
             && !self.registry.awaits_confirmation(&state);
         if is_whole || ClusterBug::RegistryReusesIds.is_planted() {
             return Ok(state);

@@ -240,7 +240,7 @@ impl Fetcher {
             (Arc::clone(&self.mirror), copy.leadership.clone(), Arc::clone(memory));
         copy.append = Some(tokio::spawn(async move {
             let _memory = memory;
-            mirror.admit_schema_ids(&batches).await?;
+            mirror.admit_schema_ids(id.log, &batches).await?;
             mirror
                 .node
                 .shen
