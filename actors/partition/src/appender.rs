@@ -41,7 +41,7 @@ use pyralog_log::{
 };
 use pyralog_model::{
     ApiError, BatchHeader, ErrorCode, HASHED_PRODUCER_ID_MIN, LeaderEpoch, Offset, ProducerEpoch,
-    ScarabId, TransactionId, TransactionMarker, TransactionOutcome,
+    ScarabId, TransactionId, TransactionMarker, TransactionOutcome, may_have_keys,
 };
 use pyralog_ouroboros::is_epoch_gap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -86,6 +86,8 @@ pub struct PartitionAppender {
     services: PartitionServices,
     /// The log's settings want Scarab ids.
     assigns_ids: AtomicBool,
+    /// Another node may append the same key to another partition of the log. The ids then decide which is newer.
+    ids_order_keys: AtomicBool,
     /// The greatest id that the log had when this node began to lead.
     inherited_id: Option<ScarabId>,
 }
@@ -149,6 +151,7 @@ impl PartitionAppender {
             has_full_copy: AtomicBool::new(false),
             services,
             assigns_ids: AtomicBool::new(true),
+            ids_order_keys: AtomicBool::new(false),
             inherited_id,
         }
     }
@@ -169,6 +172,10 @@ impl PartitionAppender {
 
     pub(crate) fn set_assigns_ids(&self, assigns_ids: bool) {
         self.assigns_ids.store(assigns_ids, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_ids_order_keys(&self, ids_order_keys: bool) {
+        self.ids_order_keys.store(ids_order_keys, Ordering::Relaxed);
     }
 
     pub(crate) fn has_full_copy(&self) -> bool {
@@ -324,6 +331,11 @@ impl PartitionAppender {
             if let Some(ids) = self.ids().and_then(|ids| ids.prepare()) {
                 drop(slot);
                 ids.await;
+                continue;
+            }
+            if let Some(lead) = self.lead_of_ids(&batches) {
+                drop(slot);
+                tokio::time::sleep(lead).await;
                 continue;
             }
             self.check_open()?;
@@ -545,6 +557,15 @@ impl PartitionAppender {
         let now_ms = u64::try_from(self.ids()?.time()?.0).ok()?;
         let wait = Duration::from_millis(inherited.time().unix_ms().checked_sub(now_ms)? + 1);
         (wait <= ID_WAIT_MAX).then_some(wait)
+    }
+
+    /// How long these batches must wait, so that their ids do not hide a later record of their keys.
+    fn lead_of_ids(&self, batches: &[(BatchHeader, Bytes)]) -> Option<Duration> {
+        let lead = self.ids().filter(|_| self.ids_order_keys.load(Ordering::Relaxed))?.lead()?;
+        let has_keys = |(header, batch): &(BatchHeader, Bytes)| {
+            !header.is_control() && may_have_keys(header, batch)
+        };
+        batches.iter().any(has_keys).then_some(lead)
     }
 
     fn ids(&self) -> Option<&Arc<dyn ScarabIdSource>> {

@@ -3,7 +3,7 @@
 use crate::appender::PartitionAppender;
 use crate::services::PartitionServices;
 use crate::store::{HighWatermark, StartRequest, StoreHandle};
-use pyralog_directory::{Directory, LogEntry};
+use pyralog_directory::{Directory, LogEntry, MirrorState};
 use pyralog_log::{PartitionGeneration, PartitionLog};
 use pyralog_model::{ApiError, ErrorCode, Isolation, LeaderEpoch, LogName, LogSettings, Offset};
 use serde::{Deserialize, Serialize};
@@ -180,6 +180,8 @@ impl ServedPartition {
     pub(crate) fn apply_settings(&self, directory: &Directory) {
         if let Some(log) = directory.log_by_number(self.log.id().log) {
             self.appender.set_assigns_ids(log.settings.scarab_ids);
+            let may_be_spread = log.partitions > 1 && directory.pyramids().nth(1).is_some();
+            self.appender.set_ids_order_keys(may_be_spread && !self.log_name.is_internal());
         }
         apply_log_settings(&self.log_name, &self.log, &self.store, directory);
     }
@@ -320,7 +322,14 @@ fn apply_log_settings(
         log.set_tiered();
     }
     store.set_key_index(log, has_key_index(name, settings));
-    let mirrored = directory.mirrored_log(log.id().log);
+    // A deleted mirror never learns the start of its source again.
+    let mirrored = directory.mirrored_log(log.id().log).filter(|entry| {
+        directory
+            .mirrors()
+            .mirrors
+            .get(&entry.mirror)
+            .is_some_and(|mirror| mirror.state != MirrorState::Deleted)
+    });
     log.set_follows_source(mirrored.is_some_and(|entry| entry.keeps_records_of_source(settings)));
     if log.set_cleanup_settings(settings.local_cleanup()) {
         store.wake_cleanup();

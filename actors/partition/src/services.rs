@@ -25,6 +25,11 @@ pub trait ScarabIdSource: Send + Sync {
     fn time(&self) -> Option<WallMillis> {
         None
     }
+
+    /// How far new ids are ahead of that time, in the first seconds after a restart.
+    fn lead(&self) -> Option<Duration> {
+        None
+    }
 }
 
 /// Issues labels for leader epochs. They are shown to operators, and no code compares them.

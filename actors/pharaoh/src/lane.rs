@@ -231,6 +231,15 @@ impl LaneHandle {
         self.active().as_ref().map(|lane| lane.time(now))
     }
 
+    /// How long the time needs to reach the first id of the lane, which is ahead after a quick restart.
+    pub fn lead(&self) -> Option<Duration> {
+        let (active, now) = (self.active(), self.0.clock.monotonic());
+        let lane = active.as_ref()?;
+        let lead = lane.floor.0.saturating_sub(lane.time(now).0);
+        let lead_ms = lead.div_ceil(LogicalTime::IDS_PER_MS);
+        (1..=BOUND_AHEAD).contains(&lead).then_some(Duration::from_millis(lead_ms))
+    }
+
     /// The lane's state at this moment.
     pub fn state(&self) -> LaneState {
         let active = self.active();

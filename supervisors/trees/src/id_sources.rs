@@ -7,6 +7,7 @@ use pyralog_model::{ApiError, LeaderEpoch, PartitionId, ProducerId, ScarabId};
 use pyralog_partition::{EpochLabelSource, ScarabIdSource};
 use pyralog_pharaoh::{LaneHandle, Pharaoh};
 use std::pin::Pin;
+use std::time::Duration;
 use tokio::sync::Semaphore;
 
 /// Thousands of partitions can begin an epoch at once. Their labels must not delay other calls.
@@ -33,6 +34,10 @@ impl ScarabIdSource for LaneIdSource {
     fn time(&self) -> Option<WallMillis> {
         let unix_ms = self.0.time()?.unix_ms();
         Some(WallMillis(i64::try_from(unix_ms).unwrap_or(i64::MAX)))
+    }
+
+    fn lead(&self) -> Option<Duration> {
+        self.0.lead()
     }
 }
 

@@ -86,7 +86,11 @@ fn the_logs_of_a_deleted_mirror_follow_their_own_retention() {
         new.wait_for_end("expired/0", 5);
         new.wait_for_end("chosen/0", 5);
         new.mirror("delete");
-        eventually("the retention", || new.offset_at("expired", 0, -2), |start| *start == Ok(5));
+        eventually(
+            "the retention",
+            || new.offset_at("expired", 0, -2).ok(),
+            |start| *start == Some(5),
+        );
         assert_eq!(new.offset_at("chosen", 0, -2), Ok(0));
     });
 }
