@@ -2,13 +2,13 @@
 
 use super::{EVENTUALLY, minimum, refused, wait_for_status};
 use crate::fixtures::unpack_fixture;
-use pyralog_simulated::simulate;
+use pyralog_simulated::{now_ms, simulate, step_wall_clock};
 use pyralog_tests::checker::read_values;
 use pyralog_tests::commands::run;
 use pyralog_tests::kafka::KafkaClient;
 use pyralog_tests::node::{NodePlan, Role, ServerProcess};
 use pyralog_tests::programs::ProgramClient;
-use pyralog_tests::{http, wait};
+use pyralog_tests::{binary, http, wait};
 use serde_json::json;
 use std::fs;
 use std::path::Path;
@@ -192,6 +192,63 @@ fn a_log_with_600_columns_of_format_12_keeps_them() {
         let rows = ProgramClient(node.plan.http()).sql("SELECT * FROM survey");
         let answers = (0..600).map(|number| json!(number % 5 + 1));
         assert!(rows[0].as_array().unwrap().ends_with(&Vec::from_iter(answers)), "{rows}");
+    });
+}
+
+/// Starts `format-12-features` within the hour in which it was written, so that nothing has expired.
+fn start_features_of_format_12(folder: &Path) -> ServerProcess {
+    step_wall_clock(1_799_492_400_000 - now_ms());
+    start_fixture("format-12-features", folder)
+}
+
+#[test]
+fn sources_marks_and_lost_offsets_of_format_12_are_read() {
+    simulate(|| {
+        let folder = tempfile::tempdir().unwrap();
+        let node = start_features_of_format_12(folder.path());
+        let client = ProgramClient(node.plan.http());
+        client.wait_for_rows("SELECT committed, expired FROM sys.group_offsets", &json!([[4, 2]]));
+        let letters = http::get(client.0, "/v1/logs/failed").unwrap().body;
+        assert!(letters.contains("pyralog.sources") && letters.contains("salaries"), "{letters}");
+        // The mirror is deleted. Only the mark of its log says that timestamps decide, and not ids.
+        assert_eq!(run(client.0, &["get", "copied", "ada"]).trim(), "later");
+
+        let commands = node.plan.data_dir.join("pyramid/directory.redb");
+        node.stop().unwrap();
+        let commands = binary::run(["inspect", "manifest", commands.to_str().unwrap()]).stdout;
+        assert!(commands.contains("let mirror old accept other schemas"), "{commands}");
+    });
+}
+
+#[test]
+fn an_idempotency_key_of_format_12_keeps_its_request() {
+    simulate(|| {
+        let folder = tempfile::tempdir().unwrap();
+        let node = start_features_of_format_12(folder.path());
+        let client = ProgramClient(node.plan.http());
+        client.wait_for_rows("SELECT count(*) FROM rides", &json!([[1]]));
+        let append = |value: &str| {
+            let (record, key) = (json!({ "value": value }), ("Idempotency-Key", "ride-1"));
+            http::post_with_header(client.0, "/v1/logs/rides/records", &record, key).unwrap()
+        };
+        let (repeat, other) = (append("first"), append("other"));
+        assert!(repeat.status == 200 && !repeat.body.contains("error"), "{}", repeat.body);
+        assert!(other.body.contains("error"), "{}", other.body);
+        assert_eq!(client.sql("SELECT count(*) FROM rides"), json!([[1]]));
+    });
+}
+
+/// The trigger has stopped after four calls with large replies, because the log `receipts` is missing.
+#[test]
+fn keywords_and_evicted_replies_of_format_12_are_read() {
+    simulate(|| {
+        let folder = tempfile::tempdir().unwrap();
+        let node = start_features_of_format_12(folder.path());
+        let client = ProgramClient(node.plan.http());
+        client.wait_for_rows("SELECT state FROM sys.triggers", &json!([["stopped"]]));
+        assert_eq!(client.ask("t.units/a", json!("names")), json!(["id", "km/h"]));
+        client.create_log("receipts", 1);
+        client.wait_for_rows("SELECT text(_value) FROM receipts", &json!([["[1,2,3,4]"]]));
     });
 }
 
