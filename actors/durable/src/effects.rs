@@ -158,7 +158,7 @@ impl<E> CommandEffects<E> {
     }
 }
 
-/// A message that its receiver can read.
+/// A message that its receiver can read. JSON cannot represent everything, such as a float that is NaN.
 pub(crate) fn message_to<K: DurableActor>(
     key: &str,
     command: &K::Command,

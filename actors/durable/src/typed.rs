@@ -12,9 +12,7 @@ use crate::{
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
-use pyralog_messaging::{
-    ActorRequest, BodyFormat, Envelope, ProxyTarget, check_nulls, signature, spawn_proxy,
-};
+use pyralog_messaging::{ActorRequest, BodyFormat, Envelope, ProxyTarget, signature, spawn_proxy};
 use pyralog_model::{ApiError, ErrorCode};
 use ractor::ActorRef;
 use serde::Serialize;
@@ -251,18 +249,15 @@ fn decide<K: DurableActor>(turn: DurableTurn) -> Result<DurableDecision, ApiErro
     };
     let mut effects = CommandEffects::of_actor(&turn.actor).at(turn.now_ms);
     let mut reply = Envelope { format: BodyFormat::Postcard, body: Vec::new() };
-    let mut state = if let Some(result) = turn.response {
-        let state = state()?;
-        K::on_response(&state, &turn.command.decode::<String>()?, result, &mut effects);
-        state
+    if let Some(result) = turn.response {
+        K::on_response(&state()?, &turn.command.decode::<String>()?, result, &mut effects);
     } else {
-        let (command, state) = (turn.command.decode()?, state()?);
-        let answer = K::decide(&state, command, &mut effects);
+        let command = turn.command.decode()?;
+        let answer = K::decide(&state()?, command, &mut effects);
         if !turn.is_message {
             reply = encode_reply(turn.command.format, &answer)?;
         }
-        state
-    };
+    }
     let CommandEffects { events, outputs, effects, is_deleted, failure, .. } = effects;
     let own_commands = effects.iter().filter_map(|effect| match effect {
         ActorEffect::StartTimer { command, .. } => Some(command),
@@ -276,12 +271,6 @@ fn decide<K: DurableActor>(turn: DurableTurn) -> Result<DurableDecision, ApiErro
             ErrorCode::ActorFailed,
             format!("{cause}; nothing was committed"),
         ));
-    }
-    // `DurableKind::apply` cannot check this, because it must accept the events of earlier releases.
-    if !is_deleted && !events.is_empty() {
-        events.iter().for_each(|event| K::apply(&mut state, event));
-        check_nulls(BodyFormat::Cbor, &events).map_err(|cause| unencodable("event", cause))?;
-        check_nulls(BodyFormat::Cbor, &state).map_err(|cause| unencodable("state", cause))?;
     }
     let events = events.iter().map(|event| encode("event", event));
     let change = match events.collect::<Result<Vec<_>, _>>()? {
@@ -339,11 +328,11 @@ fn decode<K: DurableActor, T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Res
 
 fn encode<T: Serialize>(what: &str, value: &T) -> Result<Bytes, ApiError> {
     let mut bytes = Vec::new();
-    ciborium::into_writer(value, &mut bytes).map_err(|error| unencodable(what, error))?;
-    Ok(bytes.into())
-}
-
-fn unencodable(what: &str, cause: impl fmt::Display) -> ApiError {
-    let message = format!("the {what} cannot be encoded: {cause}; nothing was committed");
-    ApiError::new(ErrorCode::ActorFailed, message)
+    match ciborium::into_writer(value, &mut bytes) {
+        Ok(()) => Ok(bytes.into()),
+        Err(error) => {
+            let message = format!("the {what} cannot be encoded: {error}; nothing was committed");
+            Err(ApiError::new(ErrorCode::ActorFailed, message))
+        }
+    }
 }

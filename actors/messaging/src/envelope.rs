@@ -1,6 +1,6 @@
 //! Encoded messages and replies.
 
-use crate::{cbor, check_nulls};
+use crate::cbor;
 use postcard::SerializerError;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode, take_postcard};
@@ -51,7 +51,7 @@ impl Envelope {
  SerializerError::SeqLengthUnknown => "postcard needs the length of each list and map, so `#[serde(flatten)]` needs JSON".to_owned(),
  _ => "its implementation of `Serialize` has failed".to_owned(),
 }),
-            BodyFormat::Json => encode_json(value),
+            BodyFormat::Json => serde_json::to_vec(value).map_err(|error| error.to_string()),
             BodyFormat::Cbor => cbor::encode(value),
         };
         let body = body.map_err(|cause| {
@@ -103,14 +103,6 @@ impl Envelope {
             ))),
         }
     }
-}
-
-fn encode_json<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
-    let text = serde_json::to_string(value).map_err(|error| error.to_string())?;
-    if text.contains("null") {
-        check_nulls(BodyFormat::Json, value)?;
-    }
-    Ok(text.into_bytes())
 }
 
 const POSTCARD_HELP: &str =
@@ -196,17 +188,6 @@ mod tests {
         let nested = Envelope::encode(BodyFormat::Cbor, &[Ok::<_, ()>(Some(None::<u8>))]);
         assert!(nested.unwrap_err().message.contains("would arrive as `None`"));
         Envelope::encode(BodyFormat::Cbor, &BTreeMap::from([(1, Some(()))])).unwrap_err();
-    }
-
-    #[test]
-    fn json_refuses_what_it_would_turn_into_null() {
-        fn is_refused(value: impl Serialize) -> bool {
-            Envelope::encode(BodyFormat::Json, &[value])
-                .is_err_and(|error| error.message.contains("would arrive as null"))
-        }
-        assert!(is_refused(Some(None::<u8>)) && is_refused(Some(())));
-        assert!(is_refused(Some(f64::NAN)) && is_refused(f32::NEG_INFINITY));
-        assert!(!is_refused((None::<u8>, (), Some([None::<u8>]), f64::MAX)));
     }
 
     #[test]

@@ -20,7 +20,6 @@
 mod cbor;
 mod envelope;
 mod mailbox;
-mod nulls;
 mod request;
 mod slot;
 
@@ -51,7 +50,6 @@ pub use flock::{Flock, FlockActor, FlockEvents};
 pub use mailbox::MailboxLimits;
 pub use messaging::{Messaging, MessagingMetrics};
 pub use named_actor::NamedActor;
-pub use nulls::check_nulls;
 pub use partitions::{PartitionActors, PartitionStatus};
 pub use proxy::{ProxyTarget, spawn_proxy};
 pub use registry::{ActorAddress, ActorListing, FlockEvent, FlockMember, check_public_name};

@@ -177,48 +177,6 @@ async fn a_reply_is_only_committed_in_a_format_that_reads_it() {
     node.kill().await;
 }
 
-/// Its command names the place that gets a value which would be read as `None`.
-struct Flag;
-
-impl DurableActor for Flag {
-    const KIND: &'static str = "flag";
-    type State = (u8, Option<()>);
-    type Command = (String, Option<f64>);
-    type Event = (bool, Option<()>);
-    type Reply = ();
-
-    fn decide(
-        _: &Self::State,
-        (place, _): Self::Command,
-        effects: &mut CommandEffects<Self::Event>,
-    ) {
-        effects.event((place == "state", (place == "event").then_some(())));
-        match place.as_str() {
-            "timer" => effects.send_after("t", TIMEOUT, ("", Some(f64::NAN))),
-            "message" => effects.send::<Flag>("b", (String::new(), Some(f64::INFINITY))),
-            _ => {}
-        }
-    }
-
-    fn apply(state: &mut Self::State, (is_set, _): &Self::Event) {
-        *state = (state.0 + 1, is_set.then_some(()));
-    }
-}
-
-#[pyralog_scheduler::test(flavor = "multi_thread")]
-async fn a_value_that_would_be_read_as_none_is_not_committed() {
-    let node = Machine::new(1).start().await;
-    node.actors.host::<Flag>().await.unwrap();
-    let flag = node.actors.durable::<Flag>("a");
-    for place in ["state", "event", "timer", "message"] {
-        let refused = flag.call((place.to_owned(), None), TIMEOUT).await;
-        assert_error(refused, ErrorCode::ActorFailed, "would arrive as");
-    }
-    flag.call((String::new(), None), TIMEOUT).await.unwrap();
-    assert_eq!(flag.state(TIMEOUT).await, Ok((1, None)));
-    node.kill().await;
-}
-
 #[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_reply_of_another_type_does_not_claim_that_nothing_was_committed() {
     let node = Machine::new(1).start().await;
@@ -238,7 +196,7 @@ async fn handles_send_postcard_only_on_request() {
     let durable = node.actors.durable::<Echo<Untagged>>("a");
     assert_eq!(durable.call(number(), TIMEOUT).await, Ok(number()));
     let (json, postcard) = (durable.clone().json(), durable.postcard());
-    assert_error(json.call(number(), TIMEOUT).await, ErrorCode::MessageInvalid, "infinity");
+    assert_error(json.call(number(), TIMEOUT).await, ErrorCode::MessageInvalid, "any variant");
     assert_error(
         postcard.call(number(), TIMEOUT).await,
         ErrorCode::MessageInvalid,
@@ -247,7 +205,7 @@ async fn handles_send_postcard_only_on_request() {
     let keyed = node.actors.keyed_actor::<Untagged, Untagged>("echo", "a");
     assert_eq!(keyed.call(number(), TIMEOUT).await, Ok(number()));
     let (json, postcard) = (keyed.clone().json(), keyed.postcard());
-    assert_error(json.call(number(), TIMEOUT).await, ErrorCode::MessageInvalid, "infinity");
+    assert_error(json.call(number(), TIMEOUT).await, ErrorCode::MessageInvalid, "any variant");
     assert_error(
         postcard.call(number(), TIMEOUT).await,
         ErrorCode::MessageInvalid,
