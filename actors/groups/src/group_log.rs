@@ -96,7 +96,7 @@ pub trait GroupLogs: Debug + Send + Sync + 'static {
         Box::pin(async { Ok(EarlierLosses::default()) })
     }
 
-    /// The starts of those partitions that are available.
+    /// The start of each partition that is available.
     fn log_starts(&self, _partitions: BTreeSet<TopicPartition>) -> BoxFuture<'_, LogStarts> {
         Box::pin(async { LogStarts::new() })
     }

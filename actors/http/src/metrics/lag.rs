@@ -89,7 +89,7 @@ async fn collect_offsets(
     committed: &mut Vec<CommittedOffset>,
 ) -> bool {
     let Ok(mut list) = groups.list_local(&GroupState::ALIVE).await else { return false };
-    // Abandoned groups must not take the series of those that run.
+    // Abandoned groups must not take the series of active groups.
     list.sort_by_key(|group| group.members == 0);
     let fetch = |group: String| async move {
         let offsets = groups.fetch(FetchOffsets { group: group.clone(), partitions: None }).await;
