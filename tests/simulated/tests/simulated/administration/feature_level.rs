@@ -207,7 +207,10 @@ fn sources_marks_and_lost_offsets_of_format_12_are_read() {
         let folder = tempfile::tempdir().unwrap();
         let node = start_features_of_format_12(folder.path());
         let client = ProgramClient(node.plan.http());
-        client.wait_for_rows("SELECT committed, expired FROM sys.group_offsets", &json!([[4, 2]]));
+        client.wait_for_rows(
+            "SELECT committed, expired_max FROM sys.group_offsets",
+            &json!([[4, 2]]),
+        );
         let letters = http::get(client.0, "/v1/logs/failed").unwrap().body;
         assert!(letters.contains("pyralog.sources") && letters.contains("salaries"), "{letters}");
         // The mirror is deleted. Only the mark of its log says that timestamps decide, and not ids.

@@ -180,6 +180,106 @@ fn a_repeat_after_partitions_were_added_finds_a_batch_that_waits_for_the_disk() 
     });
 }
 
+/// Creates `orders` with one partition and one replica. Returns its leader and the other Pyramids.
+fn create_single_partition(cluster: &Cluster) -> (String, Vec<String>) {
+    let log = cluster.log("orders").create_with(&[], json!({ "replication_factor": 1 }));
+    let (leader, mut others) = (log.leader(), cluster.pyramids());
+    others.retain(|node| *node != leader);
+    (leader, others)
+}
+
+fn add_second_partition(cluster: &Cluster, node: &str) {
+    cluster.run(&["log", "alter", "orders", "--partitions=2", "--server", &cluster.url(node)]);
+}
+
+#[test]
+fn an_attempt_that_is_delayed_between_two_nodes_is_not_stored_beside_its_repeat() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        let ((leader, others), body) = (create_single_partition(&cluster), [keyed_line(1)]);
+        assert_eq!(append(&cluster, &others[0], "connect", "", &[&[line(0)]])["records"], 1);
+        let (from, to) = (cluster.host(&others[0]), cluster.host(&leader));
+        network().cut(from, to);
+        let mut first = send_head(&cluster, &others[0], "a", "", body[0].len());
+        first.write_all(body[0].as_bytes()).unwrap();
+        advance(50 * MILLISECOND);
+        add_second_partition(&cluster, &others[1]);
+        let repeat = append(&cluster, &others[1], "a", "", &[&body]);
+        assert_eq!(repeat["partitions"][0]["partition"], 1, "{repeat}");
+        network().mend(from, to);
+        let late = send_body(first, &[]);
+        assert_eq!(cluster.sql("SELECT count(_key) FROM orders"), ["1"]);
+        assert_eq!(late["error"]["remedy"], "retry", "{late}");
+        assert_says(&late["error"]["message"], "more partitions");
+        assert_eq!(append(&cluster, &others[0], "a", "", &[&body]), repeat);
+    });
+}
+
+#[test]
+fn a_repeat_at_a_leader_that_has_missed_added_partitions_stores_nothing() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(2).start();
+        let ((leader, others), body) = (create_single_partition(&cluster), [keyed_line(1)]);
+        let (from, to) = (cluster.host(OBELISK), cluster.host(&leader));
+        network().cut(from, to);
+        advance(30 * SECOND);
+        // A node needs no Obelisk for an append with a key.
+        assert_eq!(append(&cluster, &leader, "alone", "", &[&[line(0)]])["records"], 1);
+        // The command makes the change, and then waits in vain for the leader.
+        let server = cluster.url(&others[0]);
+        let altered =
+            cluster.try_run(&["log", "alter", "orders", "--partitions=2", "--server", &server]);
+        assert!(altered.stderr.contains("the change is made"), "{altered:?}");
+        let first = append(&cluster, &others[0], "a", "", &[&body]);
+        assert_eq!(first["partitions"][0]["partition"], 1, "{first}");
+        let repeat = || append(&cluster, &leader, "a", "", &[&body]);
+        let refused = repeat();
+        assert_eq!(refused["error"]["remedy"], "retry", "{refused}");
+        network().mend(from, to);
+        eventually("the offsets of the first attempt", repeat, |last| *last == first);
+        assert_eq!(cluster.sql("SELECT count(_key) FROM orders"), ["1"]);
+    });
+}
+
+#[test]
+fn a_late_attempt_stores_nothing_at_a_leader_that_has_started_after_its_repeat() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(2).start();
+        let ((leader, others), body) = (create_single_partition(&cluster), [keyed_line(1)]);
+        let first = send_head(&cluster, &others[0], "a", "", body[0].len());
+        advance(SECOND);
+        add_second_partition(&cluster, &others[0]);
+        assert_eq!(append(&cluster, &others[0], "a", "", &[&body])["records"], 1);
+        cluster.stop(&leader);
+        cluster.start(&leader);
+        advance(2 * SECOND);
+        let late = send_body(first, &body);
+        assert_says(&late["error"]["message"], "more partitions");
+        assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["1"]);
+    });
+}
+
+#[test]
+fn an_append_that_has_stored_a_batch_goes_on_after_partitions_were_added() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        cluster.log("orders").create_with(&[], json!({ "partitions": 2 }));
+        let line_for = |partition| format!("{}\n", json!({ "partition": partition, "value": "v" }));
+        // The start has more than a full batch.
+        let (start, end) = (vec![line_for(0); 1_002], [line_for(1)]);
+        let broken = append(&cluster, "pyramid-1", "a", "", &[&start, &["no record\n".into()]]);
+        assert_eq!(broken["acknowledged"], 1_000, "{broken}");
+        let bytes = start.concat().len() + end[0].len();
+        let mut slow = send_head(&cluster, "pyramid-1", "b", "", bytes);
+        slow.write_all(start.concat().as_bytes()).unwrap();
+        advance(SECOND);
+        cluster.run(&["log", "alter", "orders", "--partitions=3"]);
+        assert_eq!(append(&cluster, "pyramid-1", "a", "", &[&start, &end])["records"], 1_003);
+        assert_eq!(send_body(slow, &end)["records"], 1_003);
+        assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["2006"]);
+    });
+}
+
 #[test]
 fn a_key_with_another_body_is_refused() {
     simulate(|| {

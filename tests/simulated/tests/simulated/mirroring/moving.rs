@@ -3,7 +3,9 @@
 use super::mirror::{Mirror, bootstrap};
 use super::{PROMOTION_GAP, assert_has, send, source_with};
 use crate::queues::group::{Group, assert_warning};
-use pyralog_simulated::{JsonValue, MILLISECOND, MINUTE, advance, eventually, simulate};
+use pyralog_simulated::{
+    Cluster, JsonValue, MILLISECOND, MINUTE, SECOND, advance, eventually, network, simulate,
+};
 use serde_json::{Value, json};
 use std::thread;
 
@@ -46,7 +48,8 @@ fn the_gap_of_a_forced_promotion_is_neither_lag_nor_loss() {
         assert_eq!(queue.counts(["waiting"]), [Some(5)]);
         assert_eq!(new.get("/v1/groups/behind")["offsets"][0]["lag"], 4);
         assert_eq!(new.metric("pyralog_consumer_group_lag"), 6.0);
-        let figures = || new.sql("SELECT lag, expired FROM sys.group_offsets ORDER BY group_name");
+        let figures =
+            || new.sql("SELECT lag, expired_max FROM sys.group_offsets ORDER BY group_name");
         assert_eq!(figures(), ["4,0", "2,0"]);
         assert_has(new.run(&["log", "describe", "orders"]), "OFFSETS");
 
@@ -55,6 +58,49 @@ fn the_gap_of_a_forced_promotion_is_neither_lag_nor_loss() {
         assert_eq!(figures(), ["2,2", "2,0"]);
         assert_eq!(queue.counts(["waiting", "expired"]), [Some(2), Some(0)]);
         assert_warning(&new, "unfinished records that `expired` omits");
+    });
+}
+
+/// Mirrors three records of `orders`, promotes the log without its source, and appends two records.
+fn promote_with_gap(old: &Cluster, new: &Mirror) {
+    new.mirror("create");
+    new.wait_for_end("orders/0", 3);
+    old.destroy();
+    new.mirror("promote --accept-data-loss");
+    send(new, "orders", 3..5);
+}
+
+#[test]
+fn a_gap_that_is_removed_before_the_check_is_no_certain_loss() {
+    simulate(|| {
+        let old = source_with(&["orders"], 0..3);
+        let new = Mirror::start(bootstrap(&old));
+        promote_with_gap(&old, &new);
+        new.commit_offset("current", "orders", 0, 3).unwrap();
+        new.delete_records("orders", 0, PROMOTION_GAP + 3).unwrap();
+        let bound = format!("at most {PROMOTION_GAP}");
+        assert_has(new.run(&["group", "describe", "current"]), &format!("lag 2, expired {bound}"));
+        assert_warning(&new, &format!("'current' may have lost unread records, {bound};"));
+    });
+}
+
+#[test]
+fn a_reset_that_cannot_look_for_gaps_gives_an_upper_bound() {
+    simulate(|| {
+        let old = source_with(&["orders"], 0..3);
+        let new = Mirror::start_as(Cluster::plan().set("replication_factor", 1), bootstrap(&old));
+        Group::named(&new, "first", "orders").create(&[]);
+        new.add_pyramid();
+        // Just after its start, the new node may count as down.
+        advance(SECOND);
+        promote_with_gap(&old, &new);
+        assert_eq!(new.log("orders").leader(), "pyramid-2");
+        Group::named(&new, "workers", "orders").create(&["--log=orders"]);
+        let preview =
+            || new.run(&["group", "reset", "workers", "--log=orders", "--to-latest", "--dry-run"]);
+        assert_has(preview(), "discards 5 waiting");
+        network().add_delay(new.host("pyramid-1"), new.host("pyramid-2"), 1_100 * MILLISECOND);
+        assert_has(preview(), &format!("discards at most {} waiting", PROMOTION_GAP + 5));
     });
 }
 

@@ -18,16 +18,15 @@ fn expire_orders(cluster: &Cluster, end: i64) {
 
 #[track_caller]
 fn assert_expired(cluster: &Cluster, count: i64) {
-    assert_eq!(cluster.get("/v1/groups/billing")["offsets"][0]["expired"], count);
     let described = cluster.run(&["group", "describe", "billing"]);
-    assert!(described.contains(&format!(", expired {count}")), "{described}");
-    let query = "SELECT group_name, expired FROM sys.group_offsets ORDER BY 1";
+    assert!(described.contains(&format!(", expired at most {count}\n")), "{described}");
+    assert_eq!(cluster.get("/v1/groups/billing")["offsets"][0]["expired_max"], count);
+    let query = "SELECT group_name, expired_max FROM sys.group_offsets ORDER BY 1";
     for node in cluster.running() {
         let rows = cluster.run(&["sql", "-o", "csv", query, "--server", &cluster.url(&node)]);
-        assert_eq!(rows, format!("group_name,expired\nbilling,{count}\nshipping,0\n"));
+        assert_eq!(rows, format!("group_name,expired_max\nbilling,{count}\nshipping,0\n"));
         let status = cluster.run(&["status", "--server", &cluster.url(&node)]);
-        let warning =
-            format!("group 'billing' had not read offsets that their logs have removed: {count};");
+        let warning = format!("group 'billing' may have lost unread records, at most {count};");
         assert!(status.contains(&warning) && !status.contains("shipping"), "{status}");
     }
     let metrics = cluster
@@ -37,7 +36,9 @@ fn assert_expired(cluster: &Cluster, count: i64) {
     let series = format!(
         "pyralog_consumer_group_expired_total{{group=\"billing\",log=\"orders\",partition=\"0\"}} {count}\n"
     );
-    assert!(metrics.collect::<String>().contains(&series));
+    let metrics = metrics.collect::<String>();
+    assert!(metrics.contains(&series));
+    assert!(metrics.contains("# HELP pyralog_consumer_group_expired_total An upper bound"));
 }
 
 #[test]
@@ -97,6 +98,41 @@ fn a_loss_is_counted_although_its_partition_is_silent_during_the_commit() {
 }
 
 #[test]
+fn records_that_are_read_after_a_commit_to_a_silent_partition_are_no_certain_loss() {
+    simulate(|| {
+        let cluster = cluster_with_remote_orders(|cluster| {
+            cluster.commit_offset("first", "home", 0, 0).unwrap();
+        });
+        cluster.run(&["group", "delete", "first"]);
+        cluster.log("orders").alter(&[("retention.ms", "3600000")]);
+        cluster.produce("orders", ["read"; 10]);
+        cluster.commit_offset("billing", "orders", 0, 3).unwrap();
+        cluster.commit_offset("shipping", "orders", 0, 10).unwrap();
+        cluster.pause("pyramid-2");
+        cluster.commit_offset("billing", "orders", 0, 10).unwrap();
+        cluster.resume("pyramid-2");
+        advance(5 * SECOND);
+        expire_orders(&cluster, 10);
+        assert_expired(&cluster, 7);
+    });
+}
+
+#[test]
+fn a_marker_that_is_removed_before_the_check_is_no_certain_loss() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        cluster.log("orders").create(&[("retention.ms", "3600000")]);
+        let mut producer = cluster.transactional_producer("seller");
+        producer.send_values("orders", 0, ["sold"; 3]).unwrap();
+        producer.commit().unwrap();
+        cluster.commit_offset("billing", "orders", 0, 3).unwrap();
+        cluster.commit_offset("shipping", "orders", 0, 4).unwrap();
+        expire_orders(&cluster, 4);
+        assert_expired(&cluster, 1);
+    });
+}
+
+#[test]
 fn the_removal_of_a_marker_after_the_last_record_is_no_loss() {
     simulate(|| {
         let cluster = Cluster::plan().start();
@@ -108,7 +144,7 @@ fn the_removal_of_a_marker_after_the_last_record_is_no_loss() {
         advance(21 * MINUTE);
         cluster.restart();
         expire_orders(&cluster, 4);
-        let expired = || cluster.sql("SELECT expired FROM sys.group_offsets");
+        let expired = || cluster.sql("SELECT expired_max FROM sys.group_offsets");
         assert_eq!(expired(), ["0"]);
         assert!(!warnings(&cluster).contains("shipping"));
 
