@@ -97,6 +97,8 @@ struct AppendState {
     offsets: OffsetAllocator,
     in_flight: InFlightSessions,
     keys: KeyWindow,
+    /// The log is known to have at least this many partitions.
+    log_partitions: u32,
     transactions: InFlightTransactions,
     last_id: Option<ScarabId>,
     /// No append is queued while the sender exists.
@@ -141,6 +143,7 @@ impl PartitionAppender {
                 offsets,
                 in_flight: InFlightSessions::default(),
                 keys,
+                log_partitions: 0,
                 transactions: InFlightTransactions::default(),
                 last_id: inherited_id,
                 hold: None,
@@ -191,6 +194,12 @@ impl PartitionAppender {
         let now = self.store.clock().monotonic();
         self.log.expire_idle_sessions(now, self.services.producer_id_expiration);
         self.state().in_flight.forget_refused();
+    }
+
+    /// From now on, refuses the tentative batches that were placed for fewer partitions of the log.
+    pub fn fence_below(&self, log_partitions: u32) {
+        let mut state = self.state();
+        state.log_partitions = state.log_partitions.max(log_partitions);
     }
 
     /// A session as it will be if all appends in flight succeed.
@@ -263,6 +272,17 @@ impl PartitionAppender {
         self.queue(batches, is_transactional.then_some(AppendKind::Batch(consent)))
     }
 
+    /// Like `append`, for a batch whose producer epoch is the number of partitions for which it was placed.
+    ///
+    /// # Errors
+    /// `producer-fenced` if the batch is new, and [`fence_below`](Self::fence_below) has got a higher number.
+    pub fn append_tentative(
+        &self,
+        batches: Vec<(BatchHeader, Bytes)>,
+    ) -> impl Future<Output = Result<PendingAppend, ApiError>> {
+        self.queue(batches, Some(AppendKind::Tentative))
+    }
+
     /// Like `append`, for a coordinator's decisions of transactions. A full disk takes them too.
     pub fn append_decisions(
         &self,
@@ -309,7 +329,7 @@ impl PartitionAppender {
     ) -> Result<PendingAppend, ApiError> {
         self.check_copies()?;
         let session_batch = match step {
-            None | Some(AppendKind::Batch(_)) => session_batch(&batches)?,
+            None | Some(AppendKind::Batch(_) | AppendKind::Tentative) => session_batch(&batches)?,
             Some(_) => None,
         };
         let bytes: usize = batches.iter().map(|(_, batch)| batch.len()).sum();
@@ -437,6 +457,13 @@ impl PartitionAppender {
                 return Err(request_to_repeat(&batch));
             }
             match state.in_flight.decide(&batch, &durable, end) {
+                SequenceDecision::Append
+                    if matches!(step, Some(AppendKind::Tentative))
+                        && u32::from(batch.epoch.unsigned_abs()) < state.log_partitions =>
+                {
+                    let message = "the batch was placed before the log got more partitions";
+                    return Err(ApiError::new(ErrorCode::ProducerFenced, message));
+                }
                 SequenceDecision::Append => next = Some((batch, durable)),
                 SequenceDecision::AlreadyStored(base) => {
                     self.store.gauges.duplicate();
@@ -456,8 +483,10 @@ impl PartitionAppender {
                 }
             }
         }
-        let may_use_reserve =
-            !matches!(step, None | Some(AppendKind::Batch(_) | AppendKind::AtOwnOffsets));
+        let may_use_reserve = !matches!(
+            step,
+            None | Some(AppendKind::Batch(_) | AppendKind::AtOwnOffsets | AppendKind::Tentative)
+        );
         if !may_use_reserve && self.has_full_copy() {
             session_batch.iter().for_each(|batch| state.in_flight.add_refused(batch));
             let message = "the disk of another copy of this partition is full, and min.insync.replicas \

@@ -27,8 +27,8 @@ mod service;
 
 pub use forwarding::{ForwardedRequest, ForwardedResponse, HttpHandler};
 pub use message::MessageBody;
-pub(crate) use node::PeerNode;
 pub use node::PeerTask;
+pub(crate) use node::{PeerAppendMode, PeerNode};
 pub use service::PeerService;
 
 use futures::future::BoxFuture;

@@ -69,6 +69,8 @@ pub struct Records {
     pub(crate) for_cluster: bool,
     /// True if requests for partitions of other nodes are sent there.
     pub(crate) is_for_all_nodes: bool,
+    /// True if the leader must check the number of partitions for which an appended batch was placed.
+    pub(crate) is_tentative: bool,
     pub(crate) isolation: Isolation,
     pub(crate) reader_pool: ReaderPool,
 }

@@ -161,6 +161,7 @@ impl Shen {
             view: Arc::clone(&view),
             for_cluster: false,
             is_for_all_nodes: false,
+            is_tentative: false,
             isolation: Isolation::ReadCommitted,
             reader_pool: ReaderPool::Foreground,
         };

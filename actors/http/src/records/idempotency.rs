@@ -10,6 +10,9 @@
 //! | base sequence | a hash of all batches up to this one, so that the partition refuses another body |
 //!
 //! A request first looks for the first batches of earlier attempts in all partitions, and takes their number of partitions.
+//! That search also tells each leader how many partitions the log has. Until a batch of the key is committed, batches are
+//! *tentative*: a leader refuses them if it knows of more partitions. So an attempt with an outdated number is either found
+//! by the search or stores nothing.
 //!
 //! Releases before feature level 8 cannot look for them. While the cluster has such a node, a batch keeps the session that
 //! the collector gives it: a hash of the user, the key and its lines, with the epoch and the sequence 0.
@@ -58,8 +61,8 @@ pub struct KeyedAppend {
     key: RequestHash,
     /// The records are placed as if the log had this many partitions.
     pub partitions: u32,
-    /// True until the first append, if `partitions` is only what the log had when the request began.
-    is_tentative: bool,
+    /// True if neither the request nor a committed batch of an earlier attempt has fixed `partitions`.
+    pub is_tentative: bool,
     /// The hash of all batches so far.
     digest: RequestHash,
     /// The number of batches so far, by partition.
@@ -76,6 +79,7 @@ impl KeyedAppend {
         partitions: Option<u32>,
         earlier: &[FoundSession],
     ) -> KeyedAppend {
+        let is_tentative = partitions.is_none() && !earlier.iter().any(|found| found.is_committed);
         let first_partitions = earlier.first().map(|found| found.epoch.max(1).unsigned_abs());
         let partitions = first_partitions.map(u32::from).or(partitions);
         let earlier =
@@ -84,25 +88,11 @@ impl KeyedAppend {
             log: log.number,
             key,
             partitions: partitions.unwrap_or(log.partitions),
-            is_tentative: partitions.is_none(),
+            is_tentative,
             digest: key,
             batches: BTreeMap::new(),
             earlier: earlier.collect(),
         }
-    }
-
-    /// Call this before each append.
-    ///
-    /// # Errors
-    /// The log has got more partitions before the first one. A repeat may have put the records there.
-    pub fn confirm_partitions(&mut self, shen: &Shen) -> Result<(), HttpError> {
-        if std::mem::take(&mut self.is_tentative)
-            && shen.view().log_by_number(self.log)?.partitions != self.partitions
-        {
-            let message = "the log has got more partitions during this append; send it again";
-            return Err(HttpError::new(ErrorCode::Unavailable, message));
-        }
-        Ok(())
     }
 
     /// Changes the sessions of the next batches. `is_end` says that no other ones follow.
@@ -134,7 +124,9 @@ impl KeyedAppend {
             // An attempt before the upgrade of the last node may have stored the batch as it is.
             let (id, lines) =
                 ([PartitionId::new(self.log.0, full.partition)], full.header.producer_id);
-            if !may_be_upgraded || shen.records().find_session(&id, lines).await?.is_empty() {
+            if !may_be_upgraded
+                || shen.records().find_session(&id, lines, self.partitions).await?.is_empty()
+            {
                 (full.header, full.batch) =
                     with_session(&full.header, &full.batch, session, sequence);
             }
@@ -146,6 +138,12 @@ impl KeyedAppend {
 /// The producer id of the batch that follows `batch` others in its partition.
 pub fn session_of(key: RequestHash, batch: u64) -> i64 {
     key.with(&batch.to_le_bytes()).session()
+}
+
+/// The refusal of a request whose node has not known all partitions of the log.
+pub fn more_partitions() -> HttpError {
+    let message = "the log has got more partitions, and the node did not know them when this append began; send it again";
+    HttpError::new(ErrorCode::Unavailable, message)
 }
 
 /// The refusal of a request that differs from an earlier one with its key.

@@ -8,7 +8,9 @@
 //! error, with the number of durable records.
 
 use super::batch_collector::{BATCH_BYTES, BatchCollector, FullBatch};
-use super::idempotency::{CONFLICTS, KeyedAppend, RequestHash, other_body, session_of};
+use super::idempotency::{
+    CONFLICTS, KeyedAppend, RequestHash, more_partitions, other_body, session_of,
+};
 use super::line_reader::{LineEvent, LineReader};
 use super::{NDJSON, json_line};
 use crate::actors::messages::idempotency_key;
@@ -107,7 +109,8 @@ pub async fn produce(
             let mut earlier = Vec::new();
             if log.partitions > 1 && !query.fixes_batches() {
                 let ids = Vec::from_iter(log.partition_ids());
-                earlier = context.shen.records().find_session(&ids, session_of(key, 0)).await?;
+                let (records, session) = (context.shen.records(), session_of(key, 0));
+                earlier = records.find_session(&ids, session, log.partitions).await?;
             }
             let given = query.partitions.map(NonZeroU32::get);
             keyed = Some(KeyedAppend::new(&log, key, given, &earlier));
@@ -119,6 +122,10 @@ pub async fn produce(
         }
     }
     let partitions = keyed.as_ref().map_or(partitions, |keyed| keyed.partitions);
+    // An earlier attempt at another node may have known more partitions.
+    if partitions > log.partitions {
+        return Err(more_partitions());
+    }
     let next_partition = next_partition(&context, &log, partitions);
     let batch_bytes_max = log.settings.batch_bytes_max() as usize;
     let mut collector =
@@ -227,9 +234,10 @@ impl ProduceStream {
         }
         let outcome = self.append_body().await;
         let Err(error) = outcome else { return Some(outcome) };
-        let error = match CONFLICTS.contains(&error.error.code) {
-            true => other_body(),
-            false => logs::or_deleted(&self.context, &self.log, error),
+        let error = match error.error.code {
+            ErrorCode::ProducerFenced if self.has_begun_tentative() => more_partitions(),
+            code if CONFLICTS.contains(&code) => other_body(),
+            _ => logs::or_deleted(&self.context, &self.log, error),
         };
         // Pending appends can still succeed. The error must count them.
         while !self.pending.is_empty() {
@@ -354,14 +362,18 @@ impl ProduceStream {
         while self.pending.len() >= IN_FLIGHT_MAX || self.pending.iter().any(must_wait) {
             self.acknowledge_oldest().await?;
         }
-        if let Some(keyed) = &mut self.keyed {
-            keyed.confirm_partitions(&self.context.shen)?;
-        }
+        let handle = self.context.shen.records();
+        let is_tentative = self.has_begun_tentative() && self.acknowledged == 0;
+        let tentative = is_tentative.then(|| handle.for_tentative_appends());
         let id = PartitionId::new(self.log.number.0, partition);
-        let append = self.context.shen.records().append(id, vec![(header, batch)]).await?;
+        let append = tentative.as_ref().unwrap_or(handle).append(id, vec![(header, batch)]).await?;
         let records = header.records();
         self.pending.push_back(PendingBatch { partition, records, first_record, append });
         Ok(())
+    }
+
+    fn has_begun_tentative(&self) -> bool {
+        self.keyed.as_ref().is_some_and(|keyed| keyed.is_tentative)
     }
 
     /// Waits until the oldest pending batch is durable.

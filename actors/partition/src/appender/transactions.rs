@@ -21,6 +21,8 @@ pub(super) enum AppendKind {
     Decisions,
     /// Batches of a mirror.
     AtOwnOffsets,
+    /// A batch with an idempotency key. Its producer epoch is a number of partitions that may be outdated.
+    Tentative,
 }
 
 /// The decision about a marker.

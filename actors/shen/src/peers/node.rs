@@ -56,6 +56,14 @@ impl<T> Drop for PeerTask<T> {
     }
 }
 
+/// Chooses the request that carries an append.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum PeerAppendMode {
+    Plain,
+    Internal,
+    Tentative,
+}
+
 /// Why there is no response.
 enum CallFailure {
     /// The node did not receive the request.
@@ -187,11 +195,12 @@ impl PeerNode {
         &self,
         partition: PartitionId,
         batches: Vec<Bytes>,
-        is_internal: bool,
+        mode: PeerAppendMode,
     ) -> Result<AppendResponse, ApiError> {
-        let request = match is_internal {
-            true => PeerRequest::AppendInternal(partition),
-            false => PeerRequest::Append(partition),
+        let request = match mode {
+            PeerAppendMode::Plain => PeerRequest::Append(partition),
+            PeerAppendMode::Internal => PeerRequest::AppendInternal(partition),
+            PeerAppendMode::Tentative => PeerRequest::AppendTentative(partition),
         };
         match self.call_once(request, batches).await? {
             (PeerResponse::Appended { base_offset, log_start, durability, append_time }, _) => {

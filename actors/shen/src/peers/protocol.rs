@@ -76,6 +76,9 @@ pub(super) enum PeerRequest {
         from: Offset,
         bytes_max: u32,
     },
+    /// Like `Append`, and the leader checks the number of partitions for which the batch was placed. It is sent only if all
+    /// nodes support feature level 8.
+    AppendTentative(PartitionId),
 }
 
 const RECORD_SERVICES: [CallServiceId; 5] = [
@@ -94,6 +97,7 @@ impl PeerRequest {
         match self {
             Append(partition)
             | AppendInternal(partition)
+            | AppendTentative(partition)
             | Read { partition, .. }
             | ReadUncommitted { partition, .. }
             | BatchAtTime { partition, .. }

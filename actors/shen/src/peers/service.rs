@@ -6,7 +6,7 @@ use super::message::{
     HEARTBEAT_INTERVAL, MESSAGE_BYTES_MAX, Message, MessageBody, MessageReader, PAYLOAD_BYTES_MAX,
 };
 use super::protocol::{PeerRequest, PeerResponse, RequestHead, decode, encode, encode_found};
-use crate::records::{FindKey, ProducedBatches, ValidatedAppend, after_queueing};
+use crate::records::{FindKey, ProducedBatches, Records, ValidatedAppend, after_queueing};
 use crate::shen::Shen;
 use bytes::Bytes;
 use http_body_util::BodyExt;
@@ -180,9 +180,12 @@ async fn acquire(
 /// Executes a request on the partitions of this node.
 pub(super) async fn handle(shen: &Shen, request: PeerRequest, payload: Bytes) -> Answer {
     match request {
-        PeerRequest::Append(partition) => append(shen, partition, payload).await,
+        PeerRequest::Append(partition) => append(shen.records(), partition, payload).await,
         PeerRequest::AppendInternal(partition) => {
-            append(&shen.for_cluster(), partition, payload).await
+            append(shen.for_cluster().records(), partition, payload).await
+        }
+        PeerRequest::AppendTentative(partition) => {
+            append(&shen.records().for_tentative_appends(), partition, payload).await
         }
         PeerRequest::Read { partition, from, bytes_max } => {
             read(shen, partition, from, bytes_max).await
@@ -259,14 +262,14 @@ async fn read(shen: &Shen, partition: PartitionId, from: Offset, bytes_max: u32)
     Ok((PeerResponse::read(read.scarab_bases, read.watermarks), read.batches))
 }
 
-async fn append(shen: &Shen, partition: PartitionId, payload: Bytes) -> Answer {
-    let log = shen.view().log_by_number(partition.log)?;
+async fn append(records: &Records, partition: PartitionId, payload: Bytes) -> Answer {
+    let log = records.view.log_by_number(partition.log)?;
     // Checksums and decompression would block other requests.
     let validate = move || ProducedBatches::split(payload, &log.settings)?.validate();
     let batches = tokio::task::spawn_blocking(validate).await;
     let batches = batches.map_err(|_| ApiError::unavailable("the validation of batches"))??;
     let append = ValidatedAppend { batches, waits_for_copies: true, refused: None, consent: None };
-    let append = shen.records().append_validated(partition, append).await?;
+    let append = records.append_validated(partition, append).await?;
     Ok((append.await.map_err(after_queueing)?.into(), Vec::new()))
 }
 

@@ -3,6 +3,7 @@
 use super::all_nodes::PartitionHost;
 use super::record_keys::{check_keys, check_keys_known};
 use super::{Leadership, Records, ValidatedBatches, after_queueing};
+use crate::peers::PeerAppendMode;
 use crate::shen::check_changeable;
 use bytes::Bytes;
 use pyralog_model::{
@@ -26,6 +27,12 @@ pub struct ValidatedAppend {
 }
 
 impl Records {
+    /// The same handle, for batches whose producer epoch is the number of partitions for which they were placed. A leader
+    /// that knows of more partitions refuses a new batch with `producer-fenced`. All nodes must support feature level 8.
+    pub fn for_tentative_appends(&self) -> Records {
+        Records { is_tentative: true, ..self.clone() }
+    }
+
     /// Queues the batches of a partition, in the order of the calls. They come from
     /// `split_produced_batches`, which has verified them. The returned future resolves when they
     /// are as durable as the log promises. An append to another node may be overtaken by the next
@@ -95,7 +102,11 @@ impl Records {
     ) -> Result<PendingAppend, ApiError> {
         let log = self.view.log_by_number(partition.log)?;
         check_changeable(&self.view, &log.name, self.for_cluster)?;
-        let is_internal = log.name.is_internal();
+        let mode = match (log.name.is_internal(), self.is_tentative) {
+            (true, _) => PeerAppendMode::Internal,
+            (false, true) => PeerAppendMode::Tentative,
+            (false, false) => PeerAppendMode::Plain,
+        };
         let peers = self.view.peers().ok_or_else(|| ApiError::unavailable("the other node"))?;
         let admitted = peers.admit(batches.iter().map(|(_, batch)| batch.len()).sum()).await?;
         let records = self.clone();
@@ -109,7 +120,7 @@ impl Records {
                     }
                     PartitionHost::Peer(node) => {
                         let batches = batches.iter().map(|(_, batch)| batch.clone()).collect();
-                        records.view.peer(node)?.append(partition, batches, is_internal).await
+                        records.view.peer(node)?.append(partition, batches, mode).await
                     }
                 }
             };
@@ -168,7 +179,7 @@ impl Records {
     async fn append_to(
         &self,
         served: &ServedPartition,
-        batches: Vec<(BatchHeader, Bytes)>,
+        mut batches: Vec<(BatchHeader, Bytes)>,
         consent: Option<TransactionId>,
     ) -> Result<PendingAppend, ApiError> {
         let directory = self.view.hub.directory();
@@ -182,13 +193,21 @@ impl Records {
         drop(directory);
         let in_transaction = batches.iter().find(|(header, _)| header.is_transactional());
         self.admit_after_recovery(served, in_transaction.map(|(it, _)| it.producer_id)).await?;
-        if !self.has_append_time(served.log.id()) {
-            return served.appender.append_with_consent(batches, consent).await;
+        let now = self.has_append_time(served.log.id()).then(|| served.store.clock().wall().0);
+        if let Some(now) = now {
+            batches.iter_mut().for_each(|batch| *batch = with_append_time(&batch.0, &batch.1, now));
         }
-        let now = served.store.clock().wall().0;
-        let stamped = batches.iter().map(|(header, batch)| with_append_time(header, batch, now));
-        let pending = served.appender.append_with_consent(stamped.collect(), consent).await?;
-        Ok(pending.with_append_time(now))
+        let pending = if self.is_tentative {
+            // A repeat may have fenced only the previous leader.
+            served.appender.fence_below(self.view.log_by_number(served.log.id().log)?.partitions);
+            served.appender.append_tentative(batches).await?
+        } else {
+            served.appender.append_with_consent(batches, consent).await?
+        };
+        Ok(match now {
+            Some(now) => pending.with_append_time(now),
+            None => pending,
+        })
     }
 
     fn writable(&self, served: Arc<ServedPartition>) -> Result<Arc<ServedPartition>, ApiError> {

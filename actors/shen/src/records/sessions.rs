@@ -18,12 +18,15 @@ pub struct FoundSession {
     pub epoch: i16,
     /// The sequence number of the last record.
     pub last_sequence: i32,
+    /// False while the last batch can still be lost with its leader.
+    pub is_committed: bool,
 }
 
 #[derive(Serialize, Deserialize)]
 struct FindSession {
     partitions: Vec<PartitionId>,
     session: i64,
+    log_partitions: u32,
 }
 
 impl NodeRequest for FindSession {
@@ -32,7 +35,8 @@ impl NodeRequest for FindSession {
 }
 
 impl Records {
-    /// The state of a session in those of the partitions that remember it, including batches in flight.
+    /// The state of a session in those of the partitions that remember it, including batches in flight. Afterwards their
+    /// leaders take no [tentative batch](Records::for_tentative_appends) that was placed for fewer than `log_partitions`.
     ///
     /// # Errors
     /// A partition is not available, or its node does not support feature level 8.
@@ -40,15 +44,17 @@ impl Records {
         &self,
         partitions: &[PartitionId],
         session: i64,
+        log_partitions: u32,
     ) -> Result<Vec<FoundSession>, ApiError> {
-        self.repeat_during_failover(partitions, || self.find_session_once(partitions, session))
-            .await
+        let attempt = || self.find_session_once(partitions, session, log_partitions);
+        self.repeat_during_failover(partitions, attempt).await
     }
 
     async fn find_session_once(
         &self,
         partitions: &[PartitionId],
         session: i64,
+        log_partitions: u32,
     ) -> Result<Vec<FoundSession>, ApiError> {
         let (mut found, began) = (Vec::new(), self.read_start());
         let mut remote: BTreeMap<NodeNumber, Vec<PartitionId>> = BTreeMap::new();
@@ -57,17 +63,21 @@ impl Records {
                 PartitionHost::Peer(node) => remote.entry(node).or_default().push(partition),
                 PartitionHost::Here(_) => {
                     let served = self.confirmed(partition, began).await?;
+                    // The fence comes first, so that a late batch is either found or refused.
+                    served.appender.fence_below(log_partitions);
+                    let high = served.watermarks().high;
                     if let Some(known) = served.appender.session(session) {
                         let (epoch, last_sequence) = (known.epoch(), known.last_sequence());
-                        found.push(FoundSession { partition, epoch, last_sequence });
+                        let is_committed = known.last_offset() < high;
+                        found.push(FoundSession { partition, epoch, last_sequence, is_committed });
                     }
                 }
             }
         }
         let calls = remote.into_iter().map(|(node, partitions)| async move {
             let first = partitions[0];
-            self.while_leader(first, node, self.view.ask(node, FindSession { partitions, session }))
-                .await?
+            let request = FindSession { partitions, session, log_partitions };
+            self.while_leader(first, node, self.view.ask(node, request)).await?
         });
         found.extend(try_join_all(calls).await?.into_iter().flatten());
         Ok(found)
@@ -77,9 +87,9 @@ impl Records {
 impl Shen {
     pub(crate) fn offer_sessions(&self) {
         let records = self.for_own_partitions().records().clone();
-        self.answer(move |FindSession { partitions, session }| {
+        self.answer(move |FindSession { partitions, session, log_partitions }| {
             let records = records.clone();
-            async move { records.find_session_once(&partitions, session).await }
+            async move { records.find_session_once(&partitions, session, log_partitions).await }
         });
     }
 }

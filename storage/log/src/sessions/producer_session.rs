@@ -164,7 +164,8 @@ impl ProducerSession {
         batches.collect()
     }
 
-    pub(super) fn last_offset(&self) -> Offset {
+    /// The first offset of the last batch.
+    pub fn last_offset(&self) -> Offset {
         self.recent.last().base_offset
     }
 }
