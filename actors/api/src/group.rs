@@ -107,8 +107,8 @@ pub struct GroupOffset {
     pub end: Option<u64>,
     /// The number of records that the group has not read, without deleted records.
     pub lag: Option<u64>,
-    /// The offsets that the log has removed before the group committed them. `null` if that is unknown.
-    pub expired: Option<u64>,
+    /// An upper bound of the records that the log has removed before the group read them. `null` if that is unknown.
+    pub expired_max: Option<u64>,
     /// The id of the member to which the partition is assigned.
     pub member: Option<String>,
 }

@@ -103,6 +103,9 @@ pub struct DiscardedRecords {
     pub delayed: u64,
     /// The dead and the dying records.
     pub dead: u64,
+    /// True if `waiting` may include the gap of a forced promotion, because the log could not be read.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_upper_bound: bool,
 }
 
 /// `PUT /v1/groups/{name}`: creates a share group.

@@ -152,8 +152,9 @@ impl ClusterGroups {
         lags
     }
 
-    /// How many offsets a partition has removed before the group committed them. `None` without a committed
-    /// offset, and after a loss in a log in memory, whose offsets do not count records.
+    /// An upper bound of the records that a partition has removed before the group read them: a removed offset may have
+    /// had no record, or the group may have read it. `None` without a committed offset,
+    /// and after a loss in a log in memory, whose offsets do not count records.
     pub fn expired(&self, offset: &PartitionOffset, watermarks: Watermarks) -> Option<u64> {
         let PartitionOffset { partition, committed, expired } = offset;
         let more = expired.uncounted(committed.as_ref()?.offset, watermarks.log_start.0);
@@ -252,13 +253,14 @@ async fn warnings_of_own(groups: Groups) -> Result<Vec<String>, ApiError> {
     let losses = groups.losses().await.map_err(api_error)?;
     let named = losses.iter().take(WARNINGS_MAX).map(|(name, count)| {
         format!(
-            "group '{}' had not read offsets that their logs have removed: {count}; add consumers, keep \
-             the records longer, or delete the group if it is not needed",
+            "group '{}' may have lost unread records, at most {count}; add consumers, keep the \
+             records longer, or delete the group if it is not needed",
             name.escape_debug()
         )
     });
     let others = (losses.len() > WARNINGS_MAX).then(|| {
-        "more groups have lost unread offsets; see `expired` in sys.group_offsets".to_owned()
+        "more groups may have lost unread records; see `expired_max` in sys.group_offsets"
+            .to_owned()
     });
     let evicted = groups.recent_eviction().map(|name| {
         format!(

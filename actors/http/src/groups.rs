@@ -219,14 +219,14 @@ fn group_offset(
     watermarks: Option<Watermarks>,
     lag: Option<u64>,
 ) -> GroupOffset {
-    let expired = watermarks.and_then(|watermarks| groups.expired(&offset, watermarks));
+    let expired_max = watermarks.and_then(|watermarks| groups.expired(&offset, watermarks));
     let TopicPartition { topic: log, partition } = offset.partition;
     let (committed, metadata) = match offset.committed {
         Some(committed) => (Some(committed.offset), committed.metadata),
         None => (None, String::new()),
     };
     let end = watermarks.map(|watermarks| watermarks.high.0);
-    GroupOffset { log, partition, committed, metadata, end, lag, expired, member }
+    GroupOffset { log, partition, committed, metadata, end, lag, expired_max, member }
 }
 
 fn http_error(group: &str, error: GroupError) -> HttpError {

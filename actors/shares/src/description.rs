@@ -309,6 +309,7 @@ impl Shares {
                 waiting: stored.due + unread.unwrap_or(all),
                 delayed: stored.delayed,
                 dead: stored.dead + stored.dying,
+                is_upper_bound: unread.is_none(),
             }));
         }
         Ok(counts)

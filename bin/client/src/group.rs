@@ -99,7 +99,7 @@ fn describe(group: &GroupDetails) -> String {
         text = text + "\n\n" + &table(&header, &[], group.members.iter().map(member_row));
     }
     if !group.offsets.is_empty() {
-        let header = ["log", "partition", "committed", "end", "lag", "expired", "member"];
+        let header = ["log", "partition", "committed", "end", "lag", "expired max", "member"];
         text =
             text + "\n\n" + &table(&header, &[1, 2, 3, 4, 5], group.offsets.iter().map(offset_row));
     }
@@ -126,11 +126,12 @@ fn summary_line(group: &GroupDetails) -> String {
     let committed = || group.offsets.iter().filter(|offset| offset.committed.is_some());
     let lag: Option<u64> = committed().map(|offset| offset.lag).sum();
     line.push_str(&format!(", lag {}", or_dash(lag)));
-    let expired = committed().filter_map(|offset| offset.expired).fold(0, u64::saturating_add);
+    let expired = committed().filter_map(|offset| offset.expired_max).fold(0, u64::saturating_add);
     if expired > 0 {
-        let bound =
-            if committed().any(|offset| offset.expired.is_none()) { " or more" } else { "" };
-        line.push_str(&format!(", expired {expired}{bound}"));
+        line.push_str(&format!(", expired at most {expired}"));
+        if committed().any(|offset| offset.expired_max.is_none()) {
+            line.push_str(" plus an unknown number");
+        }
     }
     line
 }
@@ -161,7 +162,7 @@ fn offset_row(offset: &GroupOffset) -> Vec<String> {
         or_dash(offset.committed),
         or_dash(offset.end),
         or_dash(offset.lag),
-        or_dash(offset.expired),
+        or_dash(offset.expired_max),
         or_dash(offset.member.as_ref()),
     ]
 }

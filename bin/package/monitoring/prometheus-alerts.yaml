@@ -84,8 +84,8 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The log {{ $labels.log }} has removed records that the group {{ $labels.group }} had not read."
-          description: "`pyralog group describe` counts them. Add consumers, or keep the records longer."
+          summary: "The log {{ $labels.log }} may have removed records that the group {{ $labels.group }} had not read."
+          description: "`pyralog group describe` gives an upper bound. Add consumers, or keep the records longer."
       - alert: PyralogGroupsNotMeasured
         expr: pyralog_consumer_group_lag_complete == 0
         for: 30m

@@ -139,7 +139,7 @@ fn write_lags(lags: &[PartitionLag], is_complete: bool, page: &mut PrometheusPag
     };
     let help = "Records of the partition that the group has not read yet.";
     write("pyralog_consumer_group_lag", "gauge", help, |series| series.lag);
-    let help = "Offsets that the log has removed before the group committed them.";
+    let help = "An upper bound of the records that the log has removed before the group read them.";
     write("pyralog_consumer_group_expired_total", "counter", help, |series| series.expired);
     page.metrics(&[(
         "pyralog_consumer_group_lag_complete",

@@ -32,9 +32,9 @@ pub static GROUP_OFFSETS: SystemTableDefinition = SystemTableDefinition {
         ("lag", Number, "records that the group has not read yet, without deleted ones"),
         ("metadata", Text, "metadata that the client committed with the offset"),
         (
-            "expired",
+            "expired_max",
             Number,
-            "offsets that the log has removed before the group committed them; NULL if unknown",
+            "an upper bound of the records that the log has removed before the group read them; NULL if unknown",
         ),
     ],
     read,

@@ -117,11 +117,14 @@ pub fn retry(name: &str, api: &ApiFlags) -> Result<(), Failure> {
 
 /// Sums what a reset or a deletion discards. `None` if that is nothing.
 pub fn discarded_text(partitions: impl Iterator<Item = DiscardedRecords>) -> Option<String> {
-    let [waiting, delayed, dead] = partitions.fold([0; 3], |[waiting, delayed, dead], it| {
-        [waiting + it.waiting, delayed + it.delayed, dead + it.dead]
-    });
+    let partitions = Vec::from_iter(partitions);
+    let [waiting, delayed, dead] =
+        partitions.iter().fold([0; 3], |[waiting, delayed, dead], it| {
+            [waiting + it.waiting, delayed + it.delayed, dead + it.dead]
+        });
+    let bound = if partitions.iter().any(|it| it.is_upper_bound) { "at most " } else { "" };
     (waiting + delayed + dead > 0)
-        .then(|| format!("{waiting} waiting, {delayed} delayed and {dead} dead records"))
+        .then(|| format!("{bound}{waiting} waiting, {delayed} delayed and {dead} dead records"))
 }
 
 /// What the deletion of a group discards.
@@ -130,6 +133,7 @@ pub fn unfinished_text(group: &ShareGroupDetails) -> Option<String> {
         waiting: it.waiting.unwrap_or(0) + it.locked,
         delayed: it.delayed,
         dead: it.dead + it.dying,
+        is_upper_bound: false,
     }))?;
     let is_partial = group.partitions.iter().any(|it| it.waiting.is_none());
     Some(if is_partial { format!("at least {text}") } else { text })

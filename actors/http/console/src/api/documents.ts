@@ -137,7 +137,7 @@ export interface Group extends GroupSummary {
     committed: number | null;
     end: number | null;
     lag: number | null;
-    expired: number | null;
+    expired_max: number | null;
   }[];
   share?: ShareGroup;
 }

@@ -73,7 +73,7 @@ function Details({ state, group_type, members, offsets, share, lags }: Observed)
               { title: "Committed", number: (one) => one.committed },
               { title: "End", number: (one) => one.end },
               { title: "Lag", number: (one) => one.lag },
-              { title: "Expired unread", number: (one) => one.expired },
+              { title: "Expired unread, at most", number: (one) => one.expired_max },
             ]}
           />
         </Card>

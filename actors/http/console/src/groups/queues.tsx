@@ -8,15 +8,18 @@ import { Card } from "../parts/layout";
 import { Table } from "../parts/table";
 import { sum, visible, whole } from "../text/format";
 
+type DiscardedKind = "waiting" | "delayed" | "dead";
+
 /** The records that a reset or a deletion takes from a queue. */
-export type Discarded = Record<"waiting" | "delayed" | "dead", number>;
+export type Discarded = Record<DiscardedKind, number> & { is_upper_bound?: boolean };
 
 /** It is empty if nothing is discarded. */
 export function discardedText(partitions: Discarded[]): string {
-  const total = (kind: keyof Discarded): number => sum(partitions.map((one) => one[kind]));
+  const total = (kind: DiscardedKind): number => sum(partitions.map((one) => one[kind]));
   const [waiting, delayed, dead] = [total("waiting"), total("delayed"), total("dead")];
+  const bound = partitions.some((one) => one.is_upper_bound) ? "at most " : "";
   return waiting + delayed + dead
-    ? `${whole(waiting)} waiting, ${whole(delayed)} delayed and ${whole(dead)} dead records`
+    ? `${bound}${whole(waiting)} waiting, ${whole(delayed)} delayed and ${whole(dead)} dead records`
     : "";
 }
 
