@@ -85,6 +85,28 @@ fn a_gap_that_is_removed_before_the_check_is_no_certain_loss() {
 }
 
 #[test]
+fn the_gap_of_a_forced_promotion_is_no_lag_of_a_trigger() {
+    simulate(|| {
+        let old = source_with(&["orders"], 0..3);
+        let new = Mirror::start(bootstrap(&old));
+        promote_with_gap(&old, &new);
+        new.log("out").create(&[]);
+        let file = new.folder().join("shop.ba");
+        std::fs::write(&file, "(deftrigger copy :on :orders [r] (append-value :out (:value r)))")
+            .unwrap();
+        new.run(&["batuta", "deploy", file.to_str().unwrap()]);
+        let row = || new.sql("SELECT next_offset, lag FROM sys.triggers");
+        eventually("the end", row, |rows| *rows == [format!("{},0", PROMOTION_GAP + 5)]);
+        new.run(&["trigger", "pause", "shop/copy"]);
+        let reset = new.run(&["trigger", "reset", "shop/copy", "--to", "start"]);
+        advance(5 * SECOND);
+        assert_eq!(row(), ["0,5"]);
+        assert_eq!(new.metric("pyralog_trigger_lag"), 5.0);
+        assert!(!reset.contains(&(PROMOTION_GAP + 5).to_string()), "{reset}");
+    });
+}
+
+#[test]
 fn a_reset_that_cannot_look_for_gaps_gives_an_upper_bound() {
     simulate(|| {
         let old = source_with(&["orders"], 0..3);
