@@ -10,6 +10,7 @@ use pyralog_messaging::{BodyFormat, Envelope};
 use pyralog_model::{ApiError, Durability, ErrorCode, LogNumber, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -240,7 +241,17 @@ impl DurableActors {
         let FeedProgress { next, end, is_paused, .. } = reply.decode()?;
         let node = self.leader_name(feed, partition).unwrap_or_default();
         let status = feed.status(partition, node, if is_paused { "paused" } else { "running" });
-        Ok(TriggerStatus { next_offset: Some(next), lag: Some(end.saturating_sub(next)), ..status })
+        let lag = match self.0.shen.view().log(&feed.log) {
+            Some(log) => self.lag(PartitionId::new(log.number.0, partition), next..end).await,
+            None => None,
+        };
+        Ok(TriggerStatus { next_offset: Some(next), lag, ..status })
+    }
+
+    /// The number of unread offsets, without the gaps of forced promotions. `None` if a gap cannot be read.
+    pub(super) async fn lag(&self, partition: PartitionId, unread: Range<u64>) -> Option<u64> {
+        let deadline = Instant::now() + LOOKUP_TIMEOUT;
+        self.0.shen.records().count_without_gaps(partition, unread, deadline).await
     }
 
     pub(super) async fn command_feed(

@@ -29,9 +29,12 @@ pub(super) enum DriverMessage {
     Advance,
     /// The program or the stored position has changed.
     Wake,
-    Advanced(Result<FeedProgress, ApiError>),
-    /// The end of the partition, while the feed has stopped.
-    End(u64),
+    Advanced {
+        result: Result<FeedProgress, ApiError>,
+        lag: Option<u64>,
+    },
+    /// The lag while the feed has stopped.
+    Lag(Option<u64>),
 }
 
 impl ractor::Message for DriverMessage {}
@@ -121,8 +124,8 @@ impl Actor for FeedDriver {
             DriverMessage::Leads(leads) => state.follow_leadership(leads),
             DriverMessage::Advance => state.advance(),
             DriverMessage::Wake => state.wake(),
-            DriverMessage::Advanced(result) => state.finish(result),
-            DriverMessage::End(end) => state.set_end(end),
+            DriverMessage::Advanced { result, lag } => state.finish(result, lag),
+            DriverMessage::Lag(lag) => state.set_lag(lag),
         }
         state.publish();
         Ok(())
@@ -170,16 +173,17 @@ impl DriverState {
         });
         run.begin(&self.myself, async move {
             let _permit = spec.permits.acquire().await;
-            DriverMessage::Advanced(
-                actors
-                    .command_feed(&actor, command, ADVANCE_TIMEOUT)
-                    .await
-                    .and_then(|it| it.decode()),
-            )
+            let reply = actors.command_feed(&actor, command, ADVANCE_TIMEOUT).await;
+            let result: Result<FeedProgress, ApiError> = reply.and_then(|reply| reply.decode());
+            let lag = match &result {
+                Ok(progress) => actors.lag(partition, progress.next..progress.end).await,
+                Err(_) => None,
+            };
+            DriverMessage::Advanced { result, lag }
         });
     }
 
-    fn finish(&mut self, result: Result<FeedProgress, ApiError>) {
+    fn finish(&mut self, result: Result<FeedProgress, ApiError>, lag: Option<u64>) {
         let (Some(run), Some(partition)) =
             (self.run.as_mut().filter(|run| run.is_advancing), self.arguments.partition)
         else {
@@ -194,8 +198,7 @@ impl DriverState {
                 run.advance_after(myself, sleep(RETRY_INTERVAL));
             }
             Ok(FeedProgress { next, end, fault, position, is_paused, skipped, due_in }) => {
-                (run.status.next_offset, run.status.lag) =
-                    (Some(next), Some(end.saturating_sub(next)));
+                (run.status.next_offset, run.status.lag) = (Some(next), lag);
                 actors.0.feeds.add_skipped(&FeedListing::of(spec), skipped);
                 let (shen, epoch) = (actors.0.shen.clone(), run.epoch);
                 if let Some(fault) = fault {
@@ -248,20 +251,22 @@ impl DriverState {
         if may_pass {
             return run.advance_after(&self.myself, sleep(STOPPED_RETRY_INTERVAL));
         }
-        let (shen, driver) = (self.arguments.actors.0.shen.clone(), self.myself.clone());
+        let (actors, driver) = (self.arguments.actors.clone(), self.myself.clone());
+        let next = run.status.next_offset.unwrap_or(position);
         run.begin(&self.myself, async move {
             loop {
                 sleep(CHECK_INTERVAL).await;
-                if let Ok(offsets) = shen.records().offsets(&[partition]).await.remove(0) {
-                    notify(&driver, DriverMessage::End(offsets.stable.0));
+                if let Ok(offsets) = actors.0.shen.records().offsets(&[partition]).await.remove(0) {
+                    let lag = actors.lag(partition, next..offsets.stable.0).await;
+                    notify(&driver, DriverMessage::Lag(lag));
                 }
             }
         });
     }
 
-    fn set_end(&mut self, end: u64) {
+    fn set_lag(&mut self, lag: Option<u64>) {
         let Some(DriverRun { status, .. }) = &mut self.run else { return };
-        status.lag = status.next_offset.map(|next| end.saturating_sub(next));
+        status.lag = lag;
     }
 
     fn publish(&self) {
