@@ -3,9 +3,10 @@
 //! Commands in messages and timers are stored as JSON, so that a later version of their type can read them.
 
 use crate::{ActorEffect, ActorIdentity, ActorOutput, DurableActor, HttpRequest};
-use pyralog_messaging::{BodyFormat, Envelope};
-use pyralog_model::ApiError;
+use pyralog_messaging::{BodyFormat, Envelope, ambiguous_nulls, check_round_trip};
+use pyralog_model::{ApiError, ErrorCode};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::time::Duration;
 
 /// Collects the effects of one command. They are committed together, and each happens exactly once.
@@ -18,6 +19,8 @@ pub struct CommandEffects<E> {
     pub(crate) outputs: Vec<ActorOutput>,
     pub(crate) effects: Vec<ActorEffect>,
     pub(crate) is_deleted: bool,
+    /// The commands of timers that have ambiguous nulls, with their number. The actor's type must read them back.
+    pub(crate) timers_with_nulls: Vec<(Envelope, usize)>,
     /// Why the first effect is not valid. The command then fails.
     pub(crate) failure: Option<String>,
 }
@@ -33,6 +36,7 @@ impl<E> CommandEffects<E> {
             outputs: Vec::new(),
             effects: Vec::new(),
             is_deleted: false,
+            timers_with_nulls: Vec::new(),
             failure: None,
         }
     }
@@ -78,7 +82,10 @@ impl<E> CommandEffects<E> {
 
     /// Starts a timer that sends a command to this actor. It replaces an earlier timer with this name.
     pub fn send_after(&mut self, name: &str, delay: Duration, command: impl Serialize) {
-        let name = Some(name.to_owned());
+        let (name, nulls) = (Some(name.to_owned()), ambiguous_nulls(BodyFormat::Json, &command));
+        if nulls > 0 {
+            self.timers_with_nulls.extend(json(&command).map(|command| (command, nulls)));
+        }
         self.add(json(&command).map(|command| ActorEffect::StartTimer { name, delay, command }));
     }
 
@@ -158,14 +165,22 @@ impl<E> CommandEffects<E> {
     }
 }
 
-/// A message that its receiver can read. JSON cannot represent everything, such as a float that is NaN.
+/// A message that its receiver can read.
 pub(crate) fn message_to<K: DurableActor>(
     key: &str,
     command: &K::Command,
 ) -> Result<ActorEffect, ApiError> {
+    check_json(command)?;
     let (to, command) = (ActorIdentity::new(K::KIND, key)?, json(command)?);
     command.decode::<K::Command>()?;
     Ok(ActorEffect::Send { to, command, delay: None })
+}
+
+/// Refuses a command that its own type would read differently from JSON.
+pub(crate) fn check_json(command: &(impl Serialize + DeserializeOwned)) -> Result<(), ApiError> {
+    check_round_trip(BodyFormat::Json, command).map_err(|cause| {
+        ApiError::new(ErrorCode::MessageInvalid, format!("the command cannot be encoded: {cause}"))
+    })
 }
 
 fn json(command: &impl Serialize) -> Result<Envelope, ApiError> {

@@ -4,6 +4,7 @@
 //! either reads the stored bytes correctly or fails with an error.
 
 use crate::calls::{CallMode, decode_reply};
+use crate::effects::check_json;
 use crate::identity::check_kind_of_application;
 use crate::{
     ActorEffect, ActorIdentity, CommandEffects, CommandOptions, DurableActors, DurableDecision,
@@ -12,7 +13,10 @@ use crate::{
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
-use pyralog_messaging::{ActorRequest, BodyFormat, Envelope, ProxyTarget, signature, spawn_proxy};
+use pyralog_messaging::{
+    ActorRequest, BodyFormat, Envelope, LOST_NULL, ProxyTarget, ambiguous_nulls, check_round_trip,
+    signature, spawn_proxy,
+};
 use pyralog_model::{ApiError, ErrorCode};
 use ractor::ActorRef;
 use serde::Serialize;
@@ -141,6 +145,8 @@ impl<K: DurableActor> DurableHandle<K> {
         command: K::Command,
         timeout: Duration,
     ) -> Result<K::Reply, ApiError> {
+        // A command with a key is sent as JSON.
+        check_json(&command)?;
         let idempotency_key = Some(idempotency_key.to_owned());
         self.call_with(
             command,
@@ -249,16 +255,20 @@ fn decide<K: DurableActor>(turn: DurableTurn) -> Result<DurableDecision, ApiErro
     };
     let mut effects = CommandEffects::of_actor(&turn.actor).at(turn.now_ms);
     let mut reply = Envelope { format: BodyFormat::Postcard, body: Vec::new() };
-    if let Some(result) = turn.response {
-        K::on_response(&state()?, &turn.command.decode::<String>()?, result, &mut effects);
+    let mut state = if let Some(result) = turn.response {
+        let state = state()?;
+        K::on_response(&state, &turn.command.decode::<String>()?, result, &mut effects);
+        state
     } else {
-        let command = turn.command.decode()?;
-        let answer = K::decide(&state()?, command, &mut effects);
+        let (command, state) = (turn.command.decode()?, state()?);
+        let answer = K::decide(&state, command, &mut effects);
         if !turn.is_message {
             reply = encode_reply(turn.command.format, &answer)?;
         }
-    }
-    let CommandEffects { events, outputs, effects, is_deleted, failure, .. } = effects;
+        state
+    };
+    let CommandEffects { events, outputs, effects, is_deleted, failure, timers_with_nulls, .. } =
+        effects;
     let own_commands = effects.iter().filter_map(|effect| match effect {
         ActorEffect::StartTimer { command, .. } => Some(command),
         _ => None,
@@ -266,11 +276,23 @@ fn decide<K: DurableActor>(turn: DurableTurn) -> Result<DurableDecision, ApiErro
     let unreadable = own_commands.filter_map(|command| command.decode::<K::Command>().err()).next();
     let unreadable =
         unreadable.map(|error| format!("a timer has no command of its actor: {}", error.message));
-    if let Some(cause) = failure.or(unreadable) {
+    let loses_null = |(command, count): &(Envelope, usize)| {
+        let copy = command.decode::<K::Command>();
+        copy.is_ok_and(|copy| ambiguous_nulls(BodyFormat::Json, &copy) < *count)
+    };
+    let lossy = timers_with_nulls.iter().any(loses_null);
+    let lossy = lossy.then(|| format!("a timer cannot be started: {LOST_NULL}"));
+    if let Some(cause) = failure.or(unreadable).or(lossy) {
         return Err(ApiError::new(
             ErrorCode::ActorFailed,
             format!("{cause}; nothing was committed"),
         ));
+    }
+    // `DurableKind::apply` cannot check this, because it must accept the events of earlier releases.
+    if !is_deleted && !events.is_empty() {
+        events.iter().for_each(|event| K::apply(&mut state, event));
+        check_round_trip(BodyFormat::Cbor, &events).map_err(|cause| unencodable("event", cause))?;
+        check_round_trip(BodyFormat::Cbor, &state).map_err(|cause| unencodable("state", cause))?;
     }
     let events = events.iter().map(|event| encode("event", event));
     let change = match events.collect::<Result<Vec<_>, _>>()? {
@@ -328,11 +350,11 @@ fn decode<K: DurableActor, T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Res
 
 fn encode<T: Serialize>(what: &str, value: &T) -> Result<Bytes, ApiError> {
     let mut bytes = Vec::new();
-    match ciborium::into_writer(value, &mut bytes) {
-        Ok(()) => Ok(bytes.into()),
-        Err(error) => {
-            let message = format!("the {what} cannot be encoded: {error}; nothing was committed");
-            Err(ApiError::new(ErrorCode::ActorFailed, message))
-        }
-    }
+    ciborium::into_writer(value, &mut bytes).map_err(|error| unencodable(what, error))?;
+    Ok(bytes.into())
+}
+
+fn unencodable(what: &str, cause: impl fmt::Display) -> ApiError {
+    let message = format!("the {what} cannot be encoded: {cause}; nothing was committed");
+    ApiError::new(ErrorCode::ActorFailed, message)
 }

@@ -20,6 +20,7 @@
 mod cbor;
 mod envelope;
 mod mailbox;
+mod nulls;
 mod request;
 mod slot;
 
@@ -50,6 +51,7 @@ pub use flock::{Flock, FlockActor, FlockEvents};
 pub use mailbox::MailboxLimits;
 pub use messaging::{Messaging, MessagingMetrics};
 pub use named_actor::NamedActor;
+pub use nulls::{LOST_NULL, ambiguous_nulls, check_round_trip};
 pub use partitions::{PartitionActors, PartitionStatus};
 pub use proxy::{ProxyTarget, spawn_proxy};
 pub use registry::{ActorAddress, ActorListing, FlockEvent, FlockMember, check_public_name};

@@ -177,6 +177,91 @@ async fn a_reply_is_only_committed_in_a_format_that_reads_it() {
     node.kill().await;
 }
 
+/// Its command names the place that gets a value which would be read as `None`.
+struct Flag;
+
+impl DurableActor for Flag {
+    const KIND: &'static str = "flag";
+    type State = (u8, Option<()>);
+    type Command = (String, Option<f64>);
+    type Event = (bool, Option<()>);
+    type Reply = ();
+
+    fn decide(
+        _: &Self::State,
+        (place, _): Self::Command,
+        effects: &mut CommandEffects<Self::Event>,
+    ) {
+        effects.event((place == "state", (place == "event").then_some(())));
+        match place.as_str() {
+            "timer" => effects.send_after("t", TIMEOUT, ("", Some(f64::NAN))),
+            "message" => effects.send::<Flag>("b", (String::new(), Some(f64::INFINITY))),
+            _ => {}
+        }
+    }
+
+    fn apply(state: &mut Self::State, (is_set, _): &Self::Event) {
+        *state = (state.0 + 1, is_set.then_some(()));
+    }
+}
+
+/// A field of a patch. It is absent, null or set, and its type reads all three back.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+struct Patch {
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    note: Option<Option<u8>>,
+}
+
+fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Option<u8>>, D::Error> {
+    Deserialize::deserialize(field).map(Some)
+}
+
+impl DurableActor for Patch {
+    const KIND: &'static str = "patch";
+    type State = Patch;
+    type Command = Patch;
+    type Event = Patch;
+    type Reply = ();
+
+    fn decide(_: &Patch, patch: Patch, effects: &mut CommandEffects<Patch>) {
+        if effects.key() == "a" {
+            effects.send_after("later", Duration::from_hours(1), &patch);
+            effects.send::<Patch>("b", patch.clone());
+        }
+        effects.event(patch);
+    }
+
+    fn apply(state: &mut Patch, patch: &Patch) {
+        state.clone_from(patch);
+    }
+}
+
+#[pyralog_scheduler::test(flavor = "multi_thread")]
+async fn a_null_that_its_type_reads_back_is_committed() {
+    let node = Machine::new(1).start().await;
+    node.actors.host::<Patch>().await.unwrap();
+    let (actor, cleared) = (node.actors.durable::<Patch>("a").json(), Patch { note: Some(None) });
+    actor.call(cleared.clone(), TIMEOUT).await.unwrap();
+    assert_eq!(actor.state(TIMEOUT).await, Ok(cleared));
+    node.kill().await;
+}
+
+#[pyralog_scheduler::test(flavor = "multi_thread")]
+async fn a_value_that_would_be_read_as_none_is_not_committed() {
+    let node = Machine::new(1).start().await;
+    node.actors.host::<Flag>().await.unwrap();
+    let flag = node.actors.durable::<Flag>("a");
+    for place in ["state", "event", "timer", "message"] {
+        let refused = flag.call((place.to_owned(), None), TIMEOUT).await;
+        assert_error(refused, ErrorCode::ActorFailed, "would arrive as");
+    }
+    let refused = flag.call_once("k", (String::new(), Some(f64::NAN)), TIMEOUT).await;
+    assert_error(refused, ErrorCode::MessageInvalid, "would arrive as");
+    flag.call((String::new(), None), TIMEOUT).await.unwrap();
+    assert_eq!(flag.state(TIMEOUT).await, Ok((1, None)));
+    node.kill().await;
+}
+
 #[pyralog_scheduler::test(flavor = "multi_thread")]
 async fn a_reply_of_another_type_does_not_claim_that_nothing_was_committed() {
     let node = Machine::new(1).start().await;
