@@ -78,11 +78,15 @@ class AioMember(Member):
         admin = AIOKafkaAdminClient(bootstrap_servers=self.address)
         await admin.start()
         try:
-            found = (await admin.list_consumer_group_offsets(self.group)).get(at)
+            before = (await admin.list_consumer_group_offsets(self.group)).get(at)
             offset = await self.consumer.committed(at)
+            found = (await admin.list_consumer_group_offsets(self.group)).get(at)
         finally:
             await admin.close()
-        assert offset == (found.offset if found else None), "consumer and admin disagree"
+        # An automatic commit can arrive between two of these requests.
+        first, last = (one.offset if one else -1 for one in (before, found))
+        own = -1 if offset is None else offset
+        assert first <= own <= last, f"the consumer has {own}, the admin {first} and then {last}"
         return (offset, found.metadata if found else "")
 
     def seek(self, partition, offset):
