@@ -219,6 +219,8 @@ async fn timers_survive_a_power_cut_and_fire_in_order_unless_replaced_or_cancell
         remind("next week", 604_800_000, 4),
     ];
     node.order("ada", Order::All(timers)).await;
+    // Until then they are in the outbox, which would deliver them after the restart.
+    eventually("the stored timers", async || node.actors.metrics().timers_waiting >= 4).await;
     node.kill().await;
     machine.base.disk.crash(1);
     let node = start(&machine).await;
