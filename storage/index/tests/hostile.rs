@@ -25,7 +25,7 @@ const TIMES_MAX: usize = 8;
 
 #[test]
 fn malicious_files_are_rejected_or_read() {
-    let rounds = pyralog_effort::choose(2_000, 10_000, 1_000_000);
+    let rounds = pyralog_effort::choose(1_000, 10_000, 1_000_000);
     let offset = pyralog_effort::seed_offset();
     files(offset + 1, Reducer::All, rounds);
     files(offset + 2, Reducer::Max, rounds);

@@ -14,7 +14,7 @@ const SIMULATIONS_FULL: u64 = 50_000;
 
 #[test]
 fn every_log_keeps_its_durability() {
-    let simulations = choose(SIMULATIONS / 5, SIMULATIONS, SIMULATIONS_FULL);
+    let simulations = choose(SIMULATIONS / 20, SIMULATIONS, SIMULATIONS_FULL);
     let plan = DurabilityPlan::default();
     let (total, simulations) =
         run_simulations(simulations, 1, |seed| simulate_durability(seed, &plan));

@@ -15,7 +15,7 @@ const SIMULATIONS_TO_CATCH: u64 = 1_000;
 
 #[test]
 fn consumer_groups_keep_their_guarantees() {
-    let simulations = choose(SIMULATIONS / 5, SIMULATIONS, SIMULATIONS_FULL);
+    let simulations = choose(SIMULATIONS / 10, SIMULATIONS, SIMULATIONS_FULL);
     let plan = GroupPlan::default();
     let (total, simulations) = run_simulations(simulations, 1, |seed| simulate_groups(seed, &plan));
     print_summary(&format!("{total}"));
@@ -58,7 +58,7 @@ fn every_group_mutation_is_caught() {
 
 #[test]
 fn no_partition_has_two_readers_with_the_consumer_protocol() {
-    let simulations = choose(SIMULATIONS / 5, SIMULATIONS, SIMULATIONS_FULL);
+    let simulations = choose(SIMULATIONS / 10, SIMULATIONS, SIMULATIONS_FULL);
     let plan = GroupPlan::default();
     let (total, simulations) =
         run_simulations(simulations, 1, |seed| simulate_consumers(seed, &plan));

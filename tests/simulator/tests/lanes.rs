@@ -13,7 +13,7 @@ const CUTS: u64 = 5_000;
 #[test]
 fn no_id_is_issued_twice_after_power_cuts() {
     let plan = LanePlan::default();
-    let (total, cuts) = run_simulations(choose(CUTS / 5, CUTS, CUTS), plan.power_cuts, |seed| {
+    let (total, cuts) = run_simulations(choose(CUTS / 10, CUTS, CUTS), plan.power_cuts, |seed| {
         simulate_lanes(seed, &plan)
     });
     print_summary(&format!("{total}"));

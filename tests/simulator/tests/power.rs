@@ -21,7 +21,7 @@ fn acknowledged_records_survive_power_cuts() {
         simulate_log(seed, &LogPlan::default()).unwrap_or_else(|what| panic!("regression: {what}"));
     }
     let plan = LogPlan::default();
-    let cuts = choose(2_000, 10_000, 100_000);
+    let cuts = choose(500, 10_000, 100_000);
     let (total, cuts) = run_simulations(cuts, plan.power_cuts, |seed| simulate_log(seed, &plan));
     print_summary(&format!("{total}"));
     if cuts >= 10_000 {

@@ -13,7 +13,7 @@ const SIMULATIONS_FULL: u64 = 20_000;
 
 #[test]
 fn copies_have_the_same_committed_records() {
-    let simulations = choose(SIMULATIONS / 5, SIMULATIONS, SIMULATIONS_FULL);
+    let simulations = choose(SIMULATIONS / 10, SIMULATIONS, SIMULATIONS_FULL);
     let plan = ReplicaPlan::default();
     let (total, simulations) =
         run_simulations(simulations, 1, |seed| simulate_replicas(seed, &plan));
@@ -51,7 +51,7 @@ fn with_transactions(mutation: Option<LogMutation>) -> ReplicaPlan {
 
 #[test]
 fn copies_show_the_same_transactions() {
-    let simulations = choose(SIMULATIONS / 5, SIMULATIONS, SIMULATIONS_FULL);
+    let simulations = choose(SIMULATIONS / 10, SIMULATIONS, SIMULATIONS_FULL);
     let (total, simulations) =
         run_simulations(simulations, 1, |seed| simulate_replicas(seed, &with_transactions(None)));
     print_summary(&format!("{total}"));

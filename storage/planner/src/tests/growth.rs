@@ -97,15 +97,17 @@ fn grow_replace_and_shrink(seed: u64, has_racks: bool, nodes: usize) {
 
 #[test]
 fn a_cluster_stays_balanced_with_few_moves_and_circles() {
-    grow_replace_and_shrink(1, false, 24);
-    grow_replace_and_shrink(2, true, 24);
+    grow_replace_and_shrink(1, false, 15);
+    grow_replace_and_shrink(2, true, 15);
 }
 
 #[test]
 #[ignore = "soak of 240 minutes: a large cluster"]
 fn a_cluster_of_100_nodes_stays_balanced() {
-    grow_replace_and_shrink(3, false, 100);
-    grow_replace_and_shrink(4, true, 100);
+    for (seed, nodes) in [(1, 24), (3, 100)] {
+        grow_replace_and_shrink(seed, false, nodes);
+        grow_replace_and_shrink(seed + 1, true, nodes);
+    }
 }
 
 #[test]
