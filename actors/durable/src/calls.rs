@@ -186,13 +186,11 @@ impl DurableActors {
         options: &CommandOptions,
         mode: CallMode,
     ) -> Result<ShardResponse, ApiError> {
-        // A command with an idempotency key is sent as JSON, because a repeat over HTTP must have
-        // the same digest.
         let is_known = match format {
             BodyFormat::Cbor => self.0.shen.view().directory().supported_level() >= CBOR_LEVEL,
             BodyFormat::Postcard | BodyFormat::Json => true,
         };
-        if format != BodyFormat::Json && is_known && options.idempotency_key.is_none() {
+        if format != BodyFormat::Json && is_known {
             let body = Envelope::encode(format, &command)?;
             let signature = Some(signature_hash(&signature::<Q, A>()));
             match self.command(actor, body, signature, options, mode).await? {
@@ -204,7 +202,7 @@ impl DurableActors {
                 response => return Ok(response),
             }
         }
-        let body = Envelope::encode(BodyFormat::Json, &command)?;
+        let body = Envelope::encode_json_instead(format, &command)?;
         self.command(actor, body, None, options, mode).await
     }
 

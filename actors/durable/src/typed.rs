@@ -118,7 +118,7 @@ impl<K: DurableActor> DurableHandle<K> {
     /// `timeout` if the outcome is unknown or the reply has another type. After all other errors
     /// nothing was committed.
     pub async fn call(&self, command: K::Command, timeout: Duration) -> Result<K::Reply, ApiError> {
-        self.call_with(command, CommandOptions::within(timeout)).await
+        self.call_with(command, self.format, CommandOptions::within(timeout)).await
     }
 
     /// Like `call`, but the reply always reflects all earlier commits. It costs a commit.
@@ -131,7 +131,7 @@ impl<K: DurableActor> DurableHandle<K> {
         timeout: Duration,
     ) -> Result<K::Reply, ApiError> {
         let options = CommandOptions { latest: true, ..CommandOptions::within(timeout) };
-        self.call_with(command, options).await
+        self.call_with(command, self.format, options).await
     }
 
     /// Like `call`, but any process may repeat it with the same idempotency key, and gets the first
@@ -145,14 +145,11 @@ impl<K: DurableActor> DurableHandle<K> {
         command: K::Command,
         timeout: Duration,
     ) -> Result<K::Reply, ApiError> {
-        // A command with a key is sent as JSON.
+        // The command is sent as JSON, because a repeat over HTTP must have the same digest.
         check_json(&command)?;
         let idempotency_key = Some(idempotency_key.to_owned());
-        self.call_with(
-            command,
-            CommandOptions { idempotency_key, ..CommandOptions::within(timeout) },
-        )
-        .await
+        let options = CommandOptions { idempotency_key, ..CommandOptions::within(timeout) };
+        self.call_with(command, BodyFormat::Json, options).await
     }
 
     /// The committed state.
@@ -176,13 +173,14 @@ impl<K: DurableActor> DurableHandle<K> {
     async fn call_with(
         &self,
         command: K::Command,
+        format: BodyFormat,
         options: CommandOptions,
     ) -> Result<K::Reply, ApiError> {
         let (actors, actor) = self.target.as_ref().map_err(ApiError::clone)?;
         let response = actors.command_typed::<_, K::Reply>(
             actor,
             command,
-            self.format,
+            format,
             &options,
             CallMode::Durable,
         );
@@ -193,7 +191,7 @@ impl<K: DurableActor> DurableHandle<K> {
 impl<K: DurableActor<Reply: Send>> ProxyTarget<K::Command, K::Reply> for DurableHandle<K> {
     async fn send(&self, command: K::Command, timeout: Duration) -> Result<(), ApiError> {
         let options = CommandOptions { expires: false, ..CommandOptions::within(timeout) };
-        self.call_with(command, options).await.map(drop)
+        self.call_with(command, self.format, options).await.map(drop)
     }
 
     async fn call(&self, command: K::Command, timeout: Duration) -> Result<K::Reply, ApiError> {
@@ -312,6 +310,10 @@ fn encode_reply<A: Serialize + DeserializeOwned>(
 ) -> Result<Envelope, ApiError> {
     let readable = |format| {
         let envelope = Envelope::encode(format, reply)?;
+        if format == BodyFormat::Json {
+            check_round_trip(format, reply)
+                .map_err(|cause| ApiError::new(ErrorCode::MessageInvalid, cause))?;
+        }
         envelope.decode::<A>().map(|_| envelope)
     };
     let encoded = match readable(format) {

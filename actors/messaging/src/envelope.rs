@@ -1,6 +1,6 @@
 //! Encoded messages and replies.
 
-use crate::cbor;
+use crate::{LOST_NULL, ambiguous_nulls, cbor};
 use postcard::SerializerError;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, ErrorCode, take_postcard};
@@ -60,6 +60,23 @@ impl Envelope {
         let envelope = Envelope { format, body };
         envelope.check_size()?;
         Ok(envelope)
+    }
+
+    /// Encodes a value as JSON for a receiver that does not take the format which the sender has `chosen`.
+    ///
+    /// # Errors
+    /// As `encode`, and if JSON was not chosen and would turn a part of the value into null.
+    pub fn encode_json_instead<T: Serialize + ?Sized>(
+        chosen: BodyFormat,
+        value: &T,
+    ) -> Result<Envelope, ApiError> {
+        if chosen != BodyFormat::Json && ambiguous_nulls(BodyFormat::Json, value) > 0 {
+            let name = short_name(type_name::<T>());
+            return Err(invalid(format!(
+                "this actor takes a {name} only as JSON, and {LOST_NULL}, or call `.json()` on the handle to send null"
+            )));
+        }
+        Envelope::encode(BodyFormat::Json, value)
     }
 
     /// Decodes the value.

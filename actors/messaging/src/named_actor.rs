@@ -126,7 +126,7 @@ where
                 }
                 continue;
             }
-            let envelope = Envelope::encode(self.format_for(&route), &body)?;
+            let envelope = self.encode_for(&route, &body)?;
             if self.messaging.send_by(route, &self.address.name, envelope).await.is_ok() {
                 return Ok(());
             }
@@ -146,7 +146,7 @@ where
             if self.remember_local(&route).await.is_some() {
                 continue;
             }
-            let envelope = Envelope::encode(self.format_for(&route), &message.0)?;
+            let envelope = self.encode_for(&route, &message.0)?;
             if let Some(reply) = self.messaging.call_by(route, name, envelope, progress).await {
                 return reply?.decode_reply();
             }
@@ -185,11 +185,11 @@ where
         Some(())
     }
 
-    fn format_for(&self, route: &MessageRoute) -> BodyFormat {
+    fn encode_for(&self, route: &MessageRoute, body: &Q) -> Result<Envelope, ApiError> {
         let is_known = self.format != BodyFormat::Cbor || self.messaging.has_cbor();
         match is_known && route.signature() == Some(&self.signature) {
-            true => self.format,
-            false => BodyFormat::Json,
+            true => Envelope::encode(self.format, body),
+            false => Envelope::encode_json_instead(self.format, body),
         }
     }
 }

@@ -185,19 +185,20 @@ impl DurableActor for Flag {
     type State = (u8, Option<()>);
     type Command = (String, Option<f64>);
     type Event = (bool, Option<()>);
-    type Reply = ();
+    type Reply = Option<()>;
 
     fn decide(
         _: &Self::State,
         (place, _): Self::Command,
         effects: &mut CommandEffects<Self::Event>,
-    ) {
+    ) -> Option<()> {
         effects.event((place == "state", (place == "event").then_some(())));
         match place.as_str() {
             "timer" => effects.send_after("t", TIMEOUT, ("", Some(f64::NAN))),
             "message" => effects.send::<Flag>("b", (String::new(), Some(f64::INFINITY))),
             _ => {}
         }
+        (place == "reply").then_some(())
     }
 
     fn apply(state: &mut Self::State, (is_set, _): &Self::Event) {
@@ -251,11 +252,16 @@ async fn a_value_that_would_be_read_as_none_is_not_committed() {
     let node = Machine::new(1).start().await;
     node.actors.host::<Flag>().await.unwrap();
     let flag = node.actors.durable::<Flag>("a");
-    for place in ["state", "event", "timer", "message"] {
+    for place in ["state", "event", "timer", "message", "reply"] {
         let refused = flag.call((place.to_owned(), None), TIMEOUT).await;
         assert_error(refused, ErrorCode::ActorFailed, "would arrive as");
     }
     let refused = flag.call_once("k", (String::new(), Some(f64::NAN)), TIMEOUT).await;
+    assert_error(refused, ErrorCode::MessageInvalid, "would arrive as");
+    let refused = flag.call_once("k", ("reply".to_owned(), None), TIMEOUT).await;
+    assert_error(refused, ErrorCode::ActorFailed, "would arrive as");
+    let other_types = node.actors.keyed_actor::<(&str, f64), Option<()>>("flag", "a");
+    let refused = other_types.call(("", f64::NAN), TIMEOUT).await;
     assert_error(refused, ErrorCode::MessageInvalid, "would arrive as");
     flag.call((String::new(), None), TIMEOUT).await.unwrap();
     assert_eq!(flag.state(TIMEOUT).await, Ok((1, None)));

@@ -87,6 +87,11 @@ async fn a_caller_with_other_types_is_understood_or_refused() {
         assert!(wrong.message.contains("expected i32"), "{wrong}");
         let reply = caller.actor::<i32, u8>("a").call(1, TIMEOUT).await.unwrap_err();
         assert!(reply.message.contains("expected u8"), "{reply}");
+        let nested = caller.actor::<Option<Option<i32>>, String>("a");
+        let lossy = nested.call(Some(None), TIMEOUT).await.unwrap_err();
+        assert!(lossy.message.contains("would arrive as `None`"), "{lossy}");
+        let sent = nested.json().call(Some(None), TIMEOUT).await.unwrap_err();
+        assert!(sent.message.contains("invalid type: null"), "{sent}");
     }
 }
 
