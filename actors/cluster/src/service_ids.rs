@@ -50,6 +50,8 @@ pub enum CallServiceId {
     Pins = 25,
     /// The partitions of a Pyramid that remember a producer session: `pyralog_shen`.
     Sessions = 40,
+    /// The number of partitions that a log has in a Pyramid's copy of the directory: `pyralog_shen`.
+    PartitionCount = 41,
     /// The Iceberg tables of a Pyramid that are behind: `pyralog_query`.
     LateTables = 26,
     /// The steps of an attempt at a restore point: `pyralog_backup`.

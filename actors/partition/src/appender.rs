@@ -99,6 +99,8 @@ struct AppendState {
     keys: KeyWindow,
     /// The log is known to have at least this many partitions.
     log_partitions: u32,
+    /// In this epoch, `log_partitions` includes what the earlier leaders were told.
+    fenced_epoch: Option<LeaderEpoch>,
     transactions: InFlightTransactions,
     last_id: Option<ScarabId>,
     /// No append is queued while the sender exists.
@@ -144,6 +146,7 @@ impl PartitionAppender {
                 in_flight: InFlightSessions::default(),
                 keys,
                 log_partitions: 0,
+                fenced_epoch: None,
                 transactions: InFlightTransactions::default(),
                 last_id: inherited_id,
                 hold: None,
@@ -200,6 +203,22 @@ impl PartitionAppender {
     pub fn fence_below(&self, log_partitions: u32) {
         let mut state = self.state();
         state.log_partitions = state.log_partitions.max(log_partitions);
+    }
+
+    /// Calls [`fence_below`](Self::fence_below) once in each epoch, because a new leader lacks the fence of the last one.
+    ///
+    /// # Errors
+    /// Those of `log_partitions`.
+    pub async fn renew_fence(
+        &self,
+        log_partitions: impl Future<Output = Result<u32, ApiError>>,
+    ) -> Result<(), ApiError> {
+        let epoch = Some(self.epoch());
+        if self.state().fenced_epoch != epoch {
+            self.fence_below(log_partitions.await?);
+            self.state().fenced_epoch = epoch;
+        }
+        Ok(())
     }
 
     /// A session as it will be if all appends in flight succeed.

@@ -140,6 +140,7 @@ impl Shen {
         PeerService::new(self).offer(links);
         self.admin.offer_change_service(links);
         self.view().offer_planner_services(links);
+        self.view().offer_partition_counts(links);
         self.offer_backup_service();
         self.offer_hidden_batches();
         self.offer_pins();

@@ -5,6 +5,7 @@ mod disks;
 mod log_metadata;
 mod nodes;
 mod own_store;
+mod partition_count;
 mod partitions;
 mod readiness;
 mod replica_states;

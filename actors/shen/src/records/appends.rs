@@ -198,8 +198,8 @@ impl Records {
             batches.iter_mut().for_each(|batch| *batch = with_append_time(&batch.0, &batch.1, now));
         }
         let pending = if self.is_tentative {
-            // A repeat may have fenced only the previous leader.
-            served.appender.fence_below(self.view.log_by_number(served.log.id().log)?.partitions);
+            let count = self.view.count_partitions(served.log.id());
+            Box::pin(served.appender.renew_fence(count)).await?;
             served.appender.append_tentative(batches).await?
         } else {
             served.appender.append_with_consent(batches, consent).await?

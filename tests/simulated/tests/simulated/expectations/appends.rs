@@ -242,6 +242,54 @@ fn a_repeat_at_a_leader_that_has_missed_added_partitions_stores_nothing() {
 }
 
 #[test]
+fn a_repeat_at_a_leader_that_has_started_without_the_added_partitions_stores_nothing() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(2).start();
+        let ((leader, others), body) = (create_single_partition(&cluster), [keyed_line(1)]);
+        let (from, to) = (cluster.host(OBELISK), cluster.host(&leader));
+        network().cut(from, to);
+        advance(30 * SECOND);
+        // The command makes the change, and then waits in vain for the leader.
+        let server = cluster.url(&others[0]);
+        cluster.try_run(&["log", "alter", "orders", "--partitions=2", "--server", &server]);
+        let first = append(&cluster, &others[0], "a", "", &[&body]);
+        assert_eq!(first["partitions"][0]["partition"], 1, "{first}");
+        for node in [OBELISK, &others[0], &leader] {
+            cluster.stop(node);
+        }
+        network().mend(from, to);
+        cluster.start(&leader);
+        advance(30 * SECOND);
+        let repeat = || append(&cluster, &leader, "a", "", &[&body]);
+        assert_says(&repeat()["error"]["message"], "too few Pyramids answer");
+        cluster.start(&others[0]);
+        advance(30 * SECOND);
+        assert_says(&repeat()["error"]["message"], "the log has got more partitions, and");
+        cluster.start(OBELISK);
+        eventually("the offsets of the first attempt", repeat, |last| *last == first);
+        assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["1"]);
+    });
+}
+
+#[test]
+fn a_repeat_after_a_failover_needs_no_obelisk() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        let (log, body) = (cluster.log("orders").create(&[]), [keyed_line(1)]);
+        log.wait_in_sync();
+        let (leader, mut others) = (log.leader(), cluster.pyramids());
+        others.retain(|node| *node != leader);
+        let first = append(&cluster, &leader, "a", "", &[&body]);
+        cluster.kill(OBELISK);
+        cluster.kill(&leader);
+        advance(5 * SECOND);
+        assert_eq!(append(&cluster, &others[0], "a", "", &[&body]), first);
+        let next = append(&cluster, &others[1], "b", "", &[&body]);
+        assert_eq!(next["partitions"][0]["first_offset"], 1, "{next}");
+    });
+}
+
+#[test]
 fn a_late_attempt_stores_nothing_at_a_leader_that_has_started_after_its_repeat() {
     simulate(|| {
         let cluster = Cluster::plan().pyramids(2).start();
