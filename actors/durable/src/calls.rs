@@ -62,6 +62,8 @@ impl CommandOptions {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CallMode {
     Durable,
+    /// The caller drops the reply.
+    DurableSend,
     KeyedCall,
     KeyedSend,
 }
@@ -94,8 +96,7 @@ impl DurableActors {
         command: Envelope,
         options: CommandOptions,
     ) -> Result<(), ApiError> {
-        let mode = if self.is_keyed(actor) { CallMode::KeyedSend } else { CallMode::Durable };
-        let options = CommandOptions { expires: false, ..options };
+        let mode = if self.is_keyed(actor) { CallMode::KeyedSend } else { CallMode::DurableSend };
         self.command(actor, command, None, &options, mode).await.map(|_| ())
     }
 
@@ -218,7 +219,7 @@ impl DurableActors {
         let keyed_id = options.idempotency_key.as_deref().map(|key| id_of_key(key, &body));
         let keyed_id = keyed_id.transpose()?;
         let lane = match mode {
-            CallMode::Durable => {
+            CallMode::Durable | CallMode::DurableSend => {
                 let lane = timeout_at(deadline, self.0.lanes.acquire(actor)).await;
                 Some(lane.map_err(|_| overloaded(actor))?)
             }
@@ -230,7 +231,7 @@ impl DurableActors {
             id: keyed_id.or_else(|| lane.as_ref().map(CommandLane::next_id)),
             first_sent: None,
             latest: options.latest,
-            awaits_reply: mode != CallMode::KeyedSend,
+            awaits_reply: matches!(mode, CallMode::Durable | CallMode::KeyedCall),
         };
         let expiry = (mode == CallMode::Durable && options.expires).then_some(deadline);
         self.request_until(actor, ShardOperation::Command(command), deadline, expiry).await

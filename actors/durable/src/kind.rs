@@ -69,6 +69,8 @@ pub struct DurableTurn {
     pub response: Option<HttpResult>,
     /// True if the command comes from the inbox, so that nobody waits for the reply.
     pub is_message: bool,
+    /// False if nobody can get the reply, so that it need not be encoded.
+    pub needs_reply: bool,
     /// The cluster's time, in milliseconds since 1970. Delays count from it.
     pub now_ms: i64,
     /// The epoch of the actor's shard. It grows with each new leader, and when a split moves the actor.

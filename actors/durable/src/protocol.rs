@@ -81,7 +81,7 @@ pub(crate) struct ShardCommand {
     pub(crate) first_sent: Option<i64>,
     /// Commit also if nothing changes.
     pub(crate) latest: bool,
-    /// False if a keyed actor only has to accept the message.
+    /// False if the caller drops the reply. A keyed actor then only has to accept the message.
     pub(crate) awaits_reply: bool,
 }
 

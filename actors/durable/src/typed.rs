@@ -190,8 +190,10 @@ impl<K: DurableActor> DurableHandle<K> {
 
 impl<K: DurableActor<Reply: Send>> ProxyTarget<K::Command, K::Reply> for DurableHandle<K> {
     async fn send(&self, command: K::Command, timeout: Duration) -> Result<(), ApiError> {
-        let options = CommandOptions { expires: false, ..CommandOptions::within(timeout) };
-        self.call_with(command, self.format, options).await.map(drop)
+        let (actors, actor) = self.target.as_ref().map_err(ApiError::clone)?;
+        let (options, mode) = (CommandOptions::within(timeout), CallMode::DurableSend);
+        let sent = actors.command_typed::<_, K::Reply>(actor, command, self.format, &options, mode);
+        sent.await.map(drop)
     }
 
     async fn call(&self, command: K::Command, timeout: Duration) -> Result<K::Reply, ApiError> {
@@ -260,7 +262,7 @@ fn decide<K: DurableActor>(turn: DurableTurn) -> Result<DurableDecision, ApiErro
     } else {
         let (command, state) = (turn.command.decode()?, state()?);
         let answer = K::decide(&state, command, &mut effects);
-        if !turn.is_message {
+        if turn.needs_reply {
             reply = encode_reply(turn.command.format, &answer)?;
         }
         state

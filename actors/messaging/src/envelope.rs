@@ -73,7 +73,8 @@ impl Envelope {
         if chosen != BodyFormat::Json && ambiguous_nulls(BodyFormat::Json, value) > 0 {
             let name = short_name(type_name::<T>());
             return Err(invalid(format!(
-                "this actor takes a {name} only as JSON, and {LOST_NULL}, or call `.json()` on the handle to send null"
+                "a {name} is sent as JSON, because the actor has other types or a node runs an earlier release, and \
+                 {LOST_NULL}. `.postcard()` on the handle keeps the value for equal types, and `.json()` sends null"
             )));
         }
         Envelope::encode(BodyFormat::Json, value)

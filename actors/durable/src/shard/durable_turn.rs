@@ -181,9 +181,11 @@ impl ActorTurn<'_> {
         command: ShardCommand,
         history: &mut ActorHistory,
     ) -> Result<ShardResponse, TurnError> {
-        let ShardCommand { body, id, first_sent, latest, .. } = command;
+        let ShardCommand { body, id, first_sent, latest, awaits_reply, .. } = command;
         let (shard, log) = (&self.context.shard, &self.context.log);
-        let turn = self.input(history, body, None, false);
+        let has_key = matches!(id, Some(CommandId::Key { .. }));
+        let needs_reply = awaits_reply || has_key;
+        let turn = DurableTurn { needs_reply, ..self.input(history, body, None, false) };
         let now_ms = turn.now_ms;
         let DurableDecision { change, reply, outputs, effects, after_commit } =
             self.decide(turn).await?;
@@ -201,7 +203,6 @@ impl ActorTurn<'_> {
             if !effects.is_empty() {
                 shard.actors().require_messages().await.map_err(TurnError::of_log)?;
             }
-            let has_key = matches!(id, Some(CommandId::Key { .. }));
             let time_ms = if has_key { shard.latest_now() } else { shard.now() };
             let reply = id.map(|id| CachedReply::new(id, time_ms, &reply));
             let mut pending = PendingCommit::new(shard, log, self.actor, history.clone());
@@ -234,7 +235,16 @@ impl ActorTurn<'_> {
     ) -> DurableTurn {
         let (now_ms, epoch) = (self.context.shard.node.cluster_time_ms(), self.context.epoch);
         let (actor, state) = (self.actor.clone(), history.state.clone());
-        DurableTurn { actor, state, command, response, is_message, now_ms, epoch }
+        DurableTurn {
+            actor,
+            state,
+            command,
+            response,
+            is_message,
+            needs_reply: false,
+            now_ms,
+            epoch,
+        }
     }
 
     pub(super) async fn decide(&self, turn: DurableTurn) -> Result<DurableDecision, ApiError> {

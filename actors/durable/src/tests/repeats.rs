@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending, ready};
 use pyralog_env::sim::SimClock;
+use pyralog_messaging::ProxyTarget;
 use pyralog_model::{ApiError, ErrorCode};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -264,7 +265,9 @@ async fn a_value_that_would_be_read_as_none_is_not_committed() {
     let refused = other_types.call(("", f64::NAN), TIMEOUT).await;
     assert_error(refused, ErrorCode::MessageInvalid, "would arrive as");
     flag.call((String::new(), None), TIMEOUT).await.unwrap();
-    assert_eq!(flag.state(TIMEOUT).await, Ok((1, None)));
+    // Nobody gets this reply.
+    ProxyTarget::send(&flag.clone().json(), ("reply".to_owned(), None), TIMEOUT).await.unwrap();
+    assert_eq!(flag.state(TIMEOUT).await, Ok((2, None)));
     node.kill().await;
 }
 
