@@ -99,8 +99,8 @@ struct AppendState {
     keys: KeyWindow,
     /// The log is known to have at least this many partitions.
     log_partitions: u32,
-    /// In this epoch, `log_partitions` includes what the earlier leaders were told.
-    fenced_epoch: Option<LeaderEpoch>,
+    /// Each later leader will learn of this many partitions. 0 until this one has asked the other copies.
+    confirmed_partitions: u32,
     transactions: InFlightTransactions,
     last_id: Option<ScarabId>,
     /// No append is queued while the sender exists.
@@ -146,7 +146,7 @@ impl PartitionAppender {
                 in_flight: InFlightSessions::default(),
                 keys,
                 log_partitions: 0,
-                fenced_epoch: None,
+                confirmed_partitions: 0,
                 transactions: InFlightTransactions::default(),
                 last_id: inherited_id,
                 hold: None,
@@ -199,24 +199,21 @@ impl PartitionAppender {
         self.state().in_flight.forget_refused();
     }
 
-    /// From now on, refuses the tentative batches that were placed for fewer partitions of the log.
-    pub fn fence_below(&self, log_partitions: u32) {
-        let mut state = self.state();
-        state.log_partitions = state.log_partitions.max(log_partitions);
-    }
-
-    /// Calls [`fence_below`](Self::fence_below) once in each epoch, because a new leader lacks the fence of the last one.
+    /// From now on, refuses the tentative batches that were placed for fewer partitions of the log. `confirm` runs only
+    /// for a new number. It returns the highest number that an earlier leader can have got.
     ///
     /// # Errors
-    /// Those of `log_partitions`.
-    pub async fn renew_fence(
+    /// Those of `confirm`.
+    pub async fn fence_below(
         &self,
-        log_partitions: impl Future<Output = Result<u32, ApiError>>,
+        log_partitions: u32,
+        confirm: impl Future<Output = Result<u32, ApiError>>,
     ) -> Result<(), ApiError> {
-        let epoch = Some(self.epoch());
-        if self.state().fenced_epoch != epoch {
-            self.fence_below(log_partitions.await?);
-            self.state().fenced_epoch = epoch;
+        if self.state().confirmed_partitions < log_partitions {
+            let highest = confirm.await?;
+            let mut state = self.state();
+            state.log_partitions = state.log_partitions.max(highest).max(log_partitions);
+            state.confirmed_partitions = state.confirmed_partitions.max(log_partitions);
         }
         Ok(())
     }

@@ -12,7 +12,7 @@
 //! A request first looks for the first batches of earlier attempts in all partitions, and takes their number of partitions.
 //! That search also tells each leader how many partitions the log has. Until a batch of the key is committed, batches are
 //! *tentative*: a leader refuses them if it knows of more partitions. So an attempt with an outdated number is either found
-//! by the search or stores nothing. A new leader lacks what the search has told the last one, so it asks the other Pyramids.
+//! by the search or stores nothing. A new leader lacks what the search has told the last one, so it asks the other copies.
 //!
 //! Releases before feature level 8 cannot look for them. While the cluster has such a node, a batch keeps the session that
 //! the collector gives it: a hash of the user, the key and its lines, with the epoch and the sequence 0.

@@ -198,8 +198,7 @@ impl Records {
             batches.iter_mut().for_each(|batch| *batch = with_append_time(&batch.0, &batch.1, now));
         }
         let pending = if self.is_tentative {
-            let count = self.view.count_partitions(served.log.id());
-            Box::pin(served.appender.renew_fence(count)).await?;
+            Box::pin(self.view.fence_below(served, 1)).await?;
             served.appender.append_tentative(batches).await?
         } else {
             served.appender.append_with_consent(batches, consent).await?

@@ -5,7 +5,7 @@ use super::all_nodes::PartitionHost;
 use crate::shen::Shen;
 use futures::future::try_join_all;
 use pyralog_cluster::{CallServiceId, NodeRequest};
-use pyralog_model::{ApiError, NodeNumber, Offset, PartitionId};
+use pyralog_model::{ApiError, NodeNumber, PartitionId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -64,12 +64,8 @@ impl Records {
                 PartitionHost::Here(_) => {
                     let served = self.confirmed(partition, began).await?;
                     // The fence comes first, so that a late batch is either found or refused.
-                    served.appender.fence_below(log_partitions);
+                    self.view.fence_below(&served, log_partitions).await?;
                     let high = served.watermarks().high;
-                    if high == Offset::ZERO {
-                        // `count_partitions` relies on the other copies to know an added partition.
-                        self.check_in_sync(&served)?;
-                    }
                     if let Some(known) = served.appender.session(session) {
                         let (epoch, last_sequence) = (known.epoch(), known.last_sequence());
                         let is_committed = known.last_offset() < high;

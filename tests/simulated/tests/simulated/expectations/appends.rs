@@ -1,5 +1,6 @@
 //! Appends over HTTP with an idempotency key.
 
+use super::nodes_of;
 use pyralog_simulated::*;
 use pyralog_tests::binary::RunningCommand;
 use serde_json::{Value, json};
@@ -230,44 +231,64 @@ fn a_repeat_at_a_leader_that_has_missed_added_partitions_stores_nothing() {
         let altered =
             cluster.try_run(&["log", "alter", "orders", "--partitions=2", "--server", &server]);
         assert!(altered.stderr.contains("the change is made"), "{altered:?}");
-        let first = append(&cluster, &others[0], "a", "", &[&body]);
-        assert_eq!(first["partitions"][0]["partition"], 1, "{first}");
-        let repeat = || append(&cluster, &leader, "a", "", &[&body]);
-        let refused = repeat();
-        assert_eq!(refused["error"]["remedy"], "retry", "{refused}");
+        let attempt = |node| append(&cluster, node, "a", "", &[&body]);
+        let refused = attempt(&others[0]);
+        // The leader forgets what that attempt has told it.
+        cluster.stop(&leader);
+        cluster.stop(OBELISK);
         network().mend(from, to);
-        eventually("the offsets of the first attempt", repeat, |last| *last == first);
+        cluster.start(&leader);
+        advance(30 * SECOND);
+        let stored = attempt(&leader);
+        cluster.start(OBELISK);
+        advance(30 * SECOND);
         assert_eq!(cluster.sql("SELECT count(_key) FROM orders"), ["1"]);
+        assert_says(&refused["error"]["message"], "too few copies of partition 0");
+        assert_eq!(attempt(&others[0]), stored);
     });
 }
 
 #[test]
-fn a_repeat_at_a_leader_that_has_started_without_the_added_partitions_stores_nothing() {
+fn a_repeat_at_a_new_leader_that_has_missed_added_partitions_stores_nothing() {
     simulate(|| {
-        let cluster = Cluster::plan().pyramids(2).start();
-        let ((leader, others), body) = (create_single_partition(&cluster), [keyed_line(1)]);
-        let (from, to) = (cluster.host(OBELISK), cluster.host(&leader));
-        network().cut(from, to);
-        advance(30 * SECOND);
-        // The command makes the change, and then waits in vain for the leader.
-        let server = cluster.url(&others[0]);
-        cluster.try_run(&["log", "alter", "orders", "--partitions=2", "--server", &server]);
-        let first = append(&cluster, &others[0], "a", "", &[&body]);
+        let cluster = Cluster::plan().pyramids(3).start();
+        let (log, body) = (cluster.log("orders").create(&[]), [keyed_line(1)]);
+        log.wait_in_sync();
+        let [leader, stale, _] = nodes_of(&log).try_into().unwrap();
+        cluster.stop(&stale);
+        add_second_partition(&cluster, &leader);
+        let attempt = |node| append(&cluster, node, "a", "", &[&body]);
+        let first = attempt(&leader);
         assert_eq!(first["partitions"][0]["partition"], 1, "{first}");
-        for node in [OBELISK, &others[0], &leader] {
-            cluster.stop(node);
-        }
-        network().mend(from, to);
-        cluster.start(&leader);
-        advance(30 * SECOND);
-        let repeat = || append(&cluster, &leader, "a", "", &[&body]);
-        assert_says(&repeat()["error"]["message"], "too few Pyramids answer");
-        cluster.start(&others[0]);
-        advance(30 * SECOND);
-        assert_says(&repeat()["error"]["message"], "the log has got more partitions, and");
+        cluster.kill(OBELISK);
+        cluster.start(&stale);
+        advance(10 * SECOND);
+        cluster.kill(&leader);
+        advance(5 * SECOND);
+        assert_eq!(log.leader(), stale);
+        assert_says(&attempt(&stale)["error"]["message"], "the log has got more partitions");
         cluster.start(OBELISK);
-        eventually("the offsets of the first attempt", repeat, |last| *last == first);
+        eventually("the offsets of the first attempt", || attempt(&stale), |last| *last == first);
         assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["1"]);
+    });
+}
+
+#[test]
+fn a_new_leader_of_two_copies_takes_a_key_only_after_an_obelisk_has_answered() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        let log = cluster.log("orders").create_with(&[], json!({ "replication_factor": 2 }));
+        log.wait_in_sync();
+        // The planner adds a witness.
+        advance(30 * SECOND);
+        let [leader, next] = nodes_of(&log).try_into().unwrap();
+        cluster.kill(OBELISK);
+        cluster.kill(&leader);
+        advance(5 * SECOND);
+        let attempt = || append(&cluster, &next, "a", "", &[&[line(0)]]);
+        assert_eq!(attempt()["error"]["code"], "obelisk-away");
+        cluster.start(OBELISK);
+        eventually("the append", attempt, |last| last["records"] == 1);
     });
 }
 
