@@ -144,6 +144,10 @@ impl ObeliskShared {
                 self.group.change_ledger(release).await.map(|_| ObeliskResponse::LeaseReleased)
             }
             ObeliskRequest::GetLease(name) => self.get_lease(&name).await,
+            ObeliskRequest::ConfirmIndex => {
+                self.group.confirm_leadership().await?;
+                Ok(ObeliskResponse::Index(self.directory()?.last_index()))
+            }
             ObeliskRequest::ListLeases { after } => self.list_leases(after.as_ref()).await,
             ObeliskRequest::ListObelisks => {
                 self.membership.call(MembershipMessage::List).await.map(ObeliskResponse::Obelisks)

@@ -254,6 +254,10 @@ impl PartitionAppender {
     /// Begins the next epoch. `opened` is a new generation, so all earlier appends are decided.
     pub(crate) fn resume(&self, opened: PartitionGeneration, epoch: LeaderEpoch) {
         let mut state = self.state();
+        if epoch.0 > state.offsets.epoch.0 + 1 {
+            // Another node may have led in between.
+            state.confirmed_partitions = 0;
+        }
         state.offsets = OffsetAllocator::begin_epoch(opened, epoch);
         state.in_flight.clear();
         state.transactions.clear();

@@ -231,6 +231,21 @@ impl Pharaoh {
         };
         self.hub().wait_for_index(index, timeout).await.map(drop)
     }
+
+    /// Like `wait_for_current_directory`, but only a majority of the Obelisks can answer. A single one may have
+    /// missed changes. All nodes must support feature level 8.
+    ///
+    /// # Errors
+    /// `obelisk-away`; `unavailable` if the copy stays behind.
+    pub async fn wait_for_confirmed_directory(&self, timeout: Duration) -> Result<(), ApiError> {
+        let index = match self.call(ObeliskRequest::ConfirmIndex, timeout).await? {
+            ObeliskResponse::Index(index) => index,
+            other => return Err(Pharaoh::unexpected(&other)),
+        };
+        let message = "this node's copy of the directory is behind; try again";
+        let reached = self.hub().wait_for_index(index, timeout).await;
+        reached.map(drop).map_err(|_| ApiError::new(ErrorCode::Unavailable, message))
+    }
 }
 
 /// The directory and the log of its commands.

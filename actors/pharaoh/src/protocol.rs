@@ -215,6 +215,8 @@ pub enum ObeliskRequest {
         /// Only leases with later names.
         after: Option<LeaseName>,
     },
+    /// The last index of the directory, from a leader that a majority has confirmed. All nodes must support feature level 8.
+    ConfirmIndex,
 }
 
 /// The start of a node.
@@ -311,6 +313,8 @@ pub enum ObeliskResponse {
     CounterBounds(Vec<u64>),
     /// To `ListLeases`.
     Leases(Vec<LeaseView>),
+    /// To `ConfirmIndex`.
+    Index(u64),
 }
 
 /// A lease that is held.

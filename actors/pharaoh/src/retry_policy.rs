@@ -55,6 +55,7 @@ impl RetryPolicy {
             | ObeliskRequest::GetLease(_)
             | ObeliskRequest::ListLeases { .. }
             | ObeliskRequest::GetCounterBounds { .. }
+            | ObeliskRequest::ConfirmIndex
             | ObeliskRequest::ListObelisks
             | ObeliskRequest::AddObelisk { .. }
             | ObeliskRequest::RemoveObelisk { .. } => RetryPolicy::Leader,

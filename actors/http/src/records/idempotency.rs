@@ -124,9 +124,7 @@ impl KeyedAppend {
             // An attempt before the upgrade of the last node may have stored the batch as it is.
             let (id, lines) =
                 ([PartitionId::new(self.log.0, full.partition)], full.header.producer_id);
-            if !may_be_upgraded
-                || shen.records().find_session(&id, lines, self.partitions).await?.is_empty()
-            {
+            if !may_be_upgraded || shen.records().find_session(&id, lines, 0).await?.is_empty() {
                 (full.header, full.batch) =
                     with_session(&full.header, &full.batch, session, sequence);
             }

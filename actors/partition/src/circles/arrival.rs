@@ -5,6 +5,7 @@
 //! added a store. So such a controller admits no store in doubt, and lets another node lead the circle.
 
 use super::{Circle, Circles, earlier_stores_of, stores_of};
+use pyralog_directory::Directory;
 use pyralog_model::{PartitionId, StoreId};
 
 /// What a node's copy of the directory says about a store of a partition.
@@ -34,13 +35,21 @@ impl Arrival {
     }
 }
 
+fn missed_moves(circle: &Circle, directory: &Directory, id: PartitionId) -> u64 {
+    let generation = circle.table.read(|table| table.row(id).map_or(0, |row| row.generation));
+    generation.saturating_sub(directory.placement(id).map_or(0, |placement| placement.generation))
+}
+
 impl Circles {
     pub(super) fn arrival(&self, circle: &Circle, id: PartitionId, store: StoreId) -> Arrival {
         let directory = self.hub().directory();
-        let generation = circle.table.read(|table| table.row(id).map_or(0, |row| row.generation));
-        let known = directory.placement(id).map_or(0, |placement| placement.generation);
         let (earlier, present) = (earlier_stores_of(&directory, id), stores_of(&directory, id));
-        Arrival::of(store, &earlier, &present, generation.saturating_sub(known))
+        Arrival::of(store, &earlier, &present, missed_moves(circle, &directory, id))
+    }
+
+    /// True if the partition has moved, and this node's copy of the directory does not show that.
+    pub fn has_missed_move(&self, id: PartitionId) -> bool {
+        self.acting_circle(id).is_some_and(|it| missed_moves(&it, &self.hub().directory(), id) > 0)
     }
 
     pub(super) fn own_arrival(&self, id: PartitionId) -> Option<Arrival> {

@@ -60,6 +60,9 @@ impl SimObelisk {
                     later.map(|entry| self.lease_view(entry)).filter(|it| it.remaining_ms > 0);
                 Ok(ObeliskResponse::Leases(held.take(LEASES_LISTED_MAX).collect()))
             }
+            ObeliskRequest::ConfirmIndex => {
+                Ok(ObeliskResponse::Index(self.state().cluster.directory.last_index()))
+            }
             ObeliskRequest::ListObelisks => Ok(ObeliskResponse::Obelisks(self.obelisks())),
             ObeliskRequest::AddObelisk { name } => {
                 let number = self.obelisk_named(&name)?;

@@ -198,7 +198,7 @@ impl Records {
             batches.iter_mut().for_each(|batch| *batch = with_append_time(&batch.0, &batch.1, now));
         }
         let pending = if self.is_tentative {
-            Box::pin(self.view.fence_below(served, 1)).await?;
+            Box::pin(self.fence_below(served, 1)).await?;
             served.appender.append_tentative(batches).await?
         } else {
             served.appender.append_with_consent(batches, consent).await?

@@ -6,6 +6,7 @@ use crate::shen::Shen;
 use futures::future::try_join_all;
 use pyralog_cluster::{CallServiceId, NodeRequest};
 use pyralog_model::{ApiError, NodeNumber, PartitionId};
+use pyralog_partition::ServedPartition;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -50,6 +51,20 @@ impl Records {
         self.repeat_during_failover(partitions, attempt).await
     }
 
+    /// Makes this leader and all later ones refuse the tentative batches that were placed for fewer partitions of the log.
+    pub(super) async fn fence_below(
+        &self,
+        served: &ServedPartition,
+        log_partitions: u32,
+    ) -> Result<(), ApiError> {
+        let confirm = async {
+            let highest = self.view.confirm_partitions(served.log.id(), log_partitions).await?;
+            // A leader that was elected meanwhile may have asked the copies too early.
+            self.confirm_leadership(served.log.id()).await.map(|()| highest)
+        };
+        served.appender.fence_below(log_partitions, confirm).await
+    }
+
     async fn find_session_once(
         &self,
         partitions: &[PartitionId],
@@ -64,7 +79,7 @@ impl Records {
                 PartitionHost::Here(_) => {
                     let served = self.confirmed(partition, began).await?;
                     // The fence comes first, so that a late batch is either found or refused.
-                    self.view.fence_below(&served, log_partitions).await?;
+                    self.fence_below(&served, log_partitions).await?;
                     let high = served.watermarks().high;
                     if let Some(known) = served.appender.session(session) {
                         let (epoch, last_sequence) = (known.epoch(), known.last_sequence());

@@ -1,16 +1,14 @@
 //! Passes the number of a log's partitions from one leader to the next, for appends with an idempotency key.
 //!
-//! A leader accepts a number only if `min.insync.replicas` copies have it in their stored directories. A new leader asks
-//! so many copies that one of these is among them. If too few answer, it asks the Obelisks.
+//! A leader accepts a number only if a quorum of the copies has it in their stored directories: two of three or more
+//! copies, and otherwise one. A new leader asks so many copies that one of these is among them. If too few answer, it
+//! asks the Obelisks. The quorum depends on no setting, because a node can miss a changed one.
 
 use super::ClusterView;
 use futures::stream::{FuturesUnordered, StreamExt};
 use pyralog_cluster::{CallServiceId, Links, NodeRequest};
 use pyralog_model::{ApiError, ErrorCode, LogNumber, NodeNumber, PartitionId};
-use pyralog_partition::{ServedPartition, min_in_sync};
-use pyralog_pharaoh::ObeliskRequest;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -25,35 +23,31 @@ impl NodeRequest for CountPartitions {
 }
 
 impl ClusterView {
-    /// Makes this leader and all later ones refuse the tentative batches that were placed for fewer partitions of the
-    /// log. All nodes must support feature level 8.
+    /// Returns when a quorum of the partition's copies knows `wanted` partitions of the log. The result includes each
+    /// number for which this call has succeeded at an earlier leader. All nodes must support feature level 8.
     ///
     /// # Errors
     /// `unavailable` if too few copies know the partitions; `obelisk-away`.
-    pub(crate) async fn fence_below(
+    pub(crate) async fn confirm_partitions(
         &self,
-        served: &ServedPartition,
-        log_partitions: u32,
-    ) -> Result<(), ApiError> {
-        let confirm = self.confirm_partitions(served.log.id(), log_partitions);
-        served.appender.fence_below(log_partitions, confirm).await
-    }
-
-    /// Returns the highest number of partitions that a copy knows, when a quorum knows `wanted`.
-    async fn confirm_partitions(&self, id: PartitionId, wanted: u32) -> Result<u32, ApiError> {
-        let directory = self.directory();
-        let present = directory.placement(id).into_iter().flat_map(|it| &it.replicas);
-        let earlier = directory.partition_move(id).into_iter().flat_map(|it| it.earlier_nodes());
-        let mut others = BTreeSet::from_iter(present.chain(earlier).copied());
-        others.remove(&self.node());
-        let quorum = min_in_sync(&directory, id).min(others.len() + 1);
-        let mut highest = self.known_partitions(id.log);
-        let (mut informed, mut silent) = (usize::from(highest >= wanted), others.len());
-        let ask = |node: NodeNumber| async move {
-            let link = self.pharaoh.pyramid_link(node)?;
-            link.request(CountPartitions(id.log), ANSWER_TIMEOUT).await.ok()
+        id: PartitionId,
+        wanted: u32,
+    ) -> Result<u32, ApiError> {
+        if self.circles.as_ref().is_some_and(|circles| circles.has_missed_move(id)) {
+            self.pharaoh.wait_for_confirmed_directory(OBELISK_TIMEOUT).await?;
+        }
+        let (directory, mut highest) = (self.directory(), 0);
+        let knows_wanted =
+            directory.log_by_number(id.log).is_some_and(|it| it.partitions >= wanted);
+        // A later leader may have missed the move. If it knows of its end, it also knows the partitions.
+        let copies = match directory.partition_move(id).map(|change| change.earlier_nodes()) {
+            None | Some([]) => directory.placement(id).map_or(&[][..], |it| &it.replicas),
+            Some(earlier) => earlier,
         };
-        let mut answers = FuturesUnordered::from_iter(others.into_iter().map(ask));
+        let quorum = if copies.len() >= 3 { 2 } else { 1 };
+        let mut answers =
+            FuturesUnordered::from_iter(copies.iter().map(|it| self.count_at(*it, id.log)));
+        let (mut informed, mut silent) = (0, copies.len());
         while (informed < quorum || silent >= quorum)
             && let Some(answer) = answers.next().await
         {
@@ -61,7 +55,7 @@ impl ClusterView {
             highest = highest.max(count);
             (informed, silent) = (informed + usize::from(count >= wanted), silent - 1);
         }
-        if informed < quorum {
+        if informed < quorum || !knows_wanted {
             let message = format!(
                 "too few copies of partition {} answer and know all partitions of the log; `pyralog status` names the \
                  nodes that are down or reach no Obelisk",
@@ -69,11 +63,16 @@ impl ClusterView {
             );
             return Err(ApiError::new(ErrorCode::Unavailable, message));
         } else if silent >= quorum {
-            // Only an Obelisk that reaches a majority gives a timestamp. Another one may have missed changes.
-            self.pharaoh.call(ObeliskRequest::AllocateTimestamps(1), OBELISK_TIMEOUT).await?;
-            self.wait_for_current_directory(OBELISK_TIMEOUT).await?;
+            self.pharaoh.wait_for_confirmed_directory(OBELISK_TIMEOUT).await?;
         }
         Ok(highest.max(self.known_partitions(id.log)))
+    }
+
+    async fn count_at(&self, node: NodeNumber, log: LogNumber) -> Option<u32> {
+        if node == self.node() {
+            return Some(self.known_partitions(log));
+        }
+        self.pharaoh.pyramid_link(node)?.request(CountPartitions(log), ANSWER_TIMEOUT).await.ok()
     }
 
     fn known_partitions(&self, log: LogNumber) -> u32 {

@@ -274,6 +274,26 @@ fn a_repeat_at_a_new_leader_that_has_missed_added_partitions_stores_nothing() {
 }
 
 #[test]
+fn a_move_does_not_lower_the_number_of_copies_that_must_know_added_partitions() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        let log = cluster.log("orders").create(&[]);
+        log.wait_in_sync();
+        let [leader, followers @ ..]: [String; 3] = nodes_of(&log).try_into().unwrap();
+        for follower in &followers {
+            network().cut(cluster.host(OBELISK), cluster.host(follower));
+        }
+        advance(30 * SECOND);
+        let server = cluster.url(&leader);
+        for change in ["--partitions=2", "--replication-factor=2"] {
+            cluster.try_run(&["log", "alter", "orders", change, "--server", &server]);
+        }
+        let refused = append(&cluster, &leader, "a", "", &[&[keyed_line(1)]]);
+        assert_says(&refused["error"]["message"], "too few copies of partition 0");
+    });
+}
+
+#[test]
 fn a_new_leader_of_two_copies_takes_a_key_only_after_an_obelisk_has_answered() {
     simulate(|| {
         let cluster = Cluster::plan().pyramids(3).start();
