@@ -117,11 +117,10 @@ impl ClusterGroups {
         }
     }
 
-    /// The committed offsets of a group.
+    /// The committed offsets of a group, and the partitions without one whose losses are counted.
     pub async fn offsets(&self, group: &str) -> Result<Vec<PartitionOffset>, GroupError> {
         let Some(node) = self.coordinator(group) else {
-            let fetch = FetchOffsets { group: group.to_owned(), partitions: None };
-            return self.groups.fetch(fetch).await;
+            return self.groups.fetch_with_counts(group.to_owned()).await;
         };
         match self.shen.ask(node, ListOffsets(group.to_owned())).await {
             Err(error) if is_earlier_release(&error) => {
@@ -153,11 +152,12 @@ impl ClusterGroups {
     }
 
     /// An upper bound of the records that a partition has removed before the group read them: a removed offset may have
-    /// had no record, or the group may have read it. `None` without a committed offset,
+    /// had no record, or the group may have read it. `None` if the count has not begun,
     /// and after a loss in a log in memory, whose offsets do not count records.
     pub fn expired(&self, offset: &PartitionOffset, watermarks: Watermarks) -> Option<u64> {
         let PartitionOffset { partition, committed, expired } = offset;
-        let more = expired.uncounted(committed.as_ref()?.offset, watermarks.log_start.0);
+        let next = offset.has_count().then(|| committed.as_ref().map_or(0, |it| it.offset))?;
+        let more = expired.uncounted(next, watermarks.log_start.0);
         let is_unknown = (more > 0 || expired.end > 0)
             && self.shen.view().log(&partition.topic)?.settings.durability == Durability::Memory;
         (!is_unknown).then_some(expired.count.saturating_add(more))
@@ -246,7 +246,7 @@ async fn describe_own(groups: Groups, group: String) -> Result<DescribedGroup, A
 }
 
 async fn offsets_of_own(groups: Groups, group: String) -> Result<Vec<PartitionOffset>, ApiError> {
-    groups.fetch(FetchOffsets { group, partitions: None }).await.map_err(api_error)
+    groups.fetch_with_counts(group).await.map_err(api_error)
 }
 
 async fn warnings_of_own(groups: Groups) -> Result<Vec<String>, ApiError> {
@@ -281,10 +281,16 @@ fn is_earlier_release(error: &ApiError) -> bool {
     error.code == ErrorCode::NotSupported
 }
 
+/// The error for [`GroupError::Loading`].
+pub fn no_coordinator() -> ApiError {
+    let message = "the group's coordinator is starting, or too few of its nodes are up; try again, or see `pyralog status`";
+    ApiError::new(ErrorCode::Unavailable, message)
+}
+
 /// The error that the other Pyramid gets.
 pub(crate) fn api_error(error: GroupError) -> ApiError {
     match error {
-        GroupError::Loading => ApiError::unavailable("the group's coordinator"),
+        GroupError::Loading => no_coordinator(),
         GroupError::Unavailable(cause) => cause,
         GroupError::NotFound => ApiError::new(ErrorCode::GroupNotFound, error.to_string()),
         GroupError::OtherType(_) => ApiError::new(ErrorCode::GroupExists, error.to_string()),

@@ -149,10 +149,12 @@ impl Groups {
     /// must check that the partitions exist.
     pub async fn commit(&self, commit: CommitOffsets) -> GroupResult<Vec<GroupResult<()>>> {
         self.ensure_coordinator(&commit.group).await?;
-        self.count_skipped(&commit).await;
+        let uncounted = self.count_skipped(&commit).await;
         self.admit_commit(&commit).await?;
         let group = commit.group.clone();
-        results(self.call(&group, GroupRequest::Commit(commit)).await?)
+        let response = self.call(&group, GroupRequest::Commit(commit)).await?;
+        self.begin_counts(&group, uncounted).await;
+        results(response)
     }
 
     /// Stores offsets that a mirror has read at its source. It leaves out a group that has had a member here, and
@@ -177,15 +179,31 @@ impl Groups {
         producer: i64,
         transaction: TransactionId,
     ) -> GroupResult<Vec<GroupResult<()>>> {
-        self.count_skipped(&commit).await;
+        let uncounted = self.count_skipped(&commit).await;
         self.admit_commit(&commit).await?;
         let group = commit.group.clone();
         let request = GroupRequest::CommitInTransaction { commit, producer, transaction };
-        results(self.call(&group, request).await?)
+        let response = self.call(&group, request).await?;
+        self.begin_counts(&group, uncounted).await;
+        results(response)
     }
 
     /// Returns durable committed offsets.
     pub async fn fetch(&self, fetch: FetchOffsets) -> GroupResult<Vec<PartitionOffset>> {
+        let fetch_all = fetch.partitions.is_none();
+        let mut offsets = self.look_up(fetch).await?;
+        offsets.retain(|offset| !fetch_all || offset.committed.is_some());
+        Ok(offsets)
+    }
+
+    /// All offsets of a group, and the partitions without one whose losses are counted.
+    pub async fn fetch_with_counts(&self, group: String) -> GroupResult<Vec<PartitionOffset>> {
+        let mut offsets = self.look_up(FetchOffsets { group, partitions: None }).await?;
+        offsets.retain(PartitionOffset::has_count);
+        Ok(offsets)
+    }
+
+    async fn look_up(&self, fetch: FetchOffsets) -> GroupResult<Vec<PartitionOffset>> {
         check_group_name(&fetch.group)?;
         if !self.log_exists()? {
             let partitions = fetch.partitions.unwrap_or_default().into_iter();
@@ -249,7 +267,6 @@ impl Groups {
                 offsets.push(lookup.clone().into_offset(log));
             }
         }
-        offsets.retain(|offset| !fetch_all || offset.committed.is_some());
         Ok(offsets)
     }
 

@@ -35,7 +35,7 @@ mod stored_state;
 mod transactions;
 
 pub use append_queue::{AppendOutcome, AppendQueue};
-pub use cluster_groups::ClusterGroups;
+pub use cluster_groups::{ClusterGroups, no_coordinator};
 pub use coordinator::groups_child;
 pub use group_log::{GROUPS_LOG, GroupLog, GroupLogs, LogNumbers, coordinator_of};
 pub use groups::{Groups, check_group_name};

@@ -200,6 +200,11 @@ pub struct PartitionOffset {
 }
 
 impl PartitionOffset {
+    /// True if the coordinator counts the losses of the group in this partition.
+    pub fn has_count(&self) -> bool {
+        self.committed.is_some() || self.expired != ExpiredOffsets::default()
+    }
+
     /// A partition without a committed offset.
     pub fn uncommitted(partition: TopicPartition) -> PartitionOffset {
         PartitionOffset { partition, committed: None, expired: ExpiredOffsets::default() }

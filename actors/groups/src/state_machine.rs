@@ -129,9 +129,14 @@ impl GroupCoordinator {
         match request {
             GroupRequest::ReserveName(name) => self.reserve_name(caller, &name),
             GroupRequest::ReleaseName(name) => self.release_name(caller, &name),
-            GroupRequest::CountExpired(group, starts, silent) => {
+            GroupRequest::CountExpired(group, starts, silent, logs) => {
                 self.store_losses(&group, &starts, |_, _| true);
                 self.note_unchecked(&group, &silent);
+                let uncounted = self.uncounted_partitions(&group, &logs);
+                self.context.respond(caller, Ok(GroupResponse::Partitions(uncounted)));
+            }
+            GroupRequest::BeginCounts(group, starts) => {
+                self.begin_counts(&group, &starts);
                 self.context.respond(caller, Ok(GroupResponse::Done));
             }
             GroupRequest::ListPartitions => {

@@ -10,6 +10,7 @@ use crate::record::{
     StoredMember, StoredOffset,
 };
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use thiserror::Error;
 pub(crate) use transactions::StoredTransactions;
 
@@ -35,11 +36,59 @@ pub struct StoredGroup {
     pub consumers: BTreeMap<String, StoredConsumer>,
     /// The committed offsets.
     pub offsets: BTreeMap<TopicPartition, StoredOffset>,
-    /// The losses of unread offsets. Each partition also has a committed offset.
+    /// The losses of unread offsets. A partition without a committed offset is here only while its log has one.
     pub expired: BTreeMap<TopicPartition, ExpiredOffsets>,
 }
 
+/// The keys of all partitions of a log.
+pub(crate) fn partitions_of(topic: &str) -> RangeInclusive<TopicPartition> {
+    let key = |partition| TopicPartition { topic: topic.to_owned(), partition };
+    key(0)..=key(u32::MAX)
+}
+
 impl StoredGroup {
+    /// The partitions without a committed offset whose losses are counted.
+    pub(crate) fn uncommitted(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.expired.keys().filter(|partition| !self.offsets.contains_key(partition))
+    }
+
+    /// All partitions whose losses are counted.
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.offsets.keys().chain(self.uncommitted())
+    }
+
+    pub(crate) fn has_offset_in(&self, topic: &str) -> bool {
+        self.offsets.range(partitions_of(topic)).next().is_some()
+    }
+
+    /// Follows a changed offset of this partition. Returns the number of removed counts, which are all of its log.
+    fn remove_outdated_counts(
+        &mut self,
+        partition: &TopicPartition,
+        previous: Option<&StoredOffset>,
+    ) -> usize {
+        let (before, new) = (self.expired.len(), self.offsets.get(partition));
+        let is_older =
+            |it: &ExpiredOffsets| new.and_then(|new| new.log).is_some_and(|log| log.0 > it.log);
+        let is_needless =
+            |it: &ExpiredOffsets| previous.is_none() && it.count == 0 && it.unchecked.is_none();
+        if self
+            .expired
+            .get(partition)
+            .is_some_and(|it| new.is_none() || is_older(it) || is_needless(it))
+        {
+            self.expired.remove(partition);
+        }
+        if previous.is_some_and(|previous| new.is_none_or(|new| new.log != previous.log)) {
+            let is_read = self.has_offset_in(&partition.topic);
+            let is_outdated = |key: &TopicPartition, it: &mut ExpiredOffsets| {
+                !self.offsets.contains_key(key) && (!is_read || is_older(it))
+            };
+            self.expired.extract_if(partitions_of(&partition.topic), is_outdated).for_each(drop);
+        }
+        before - self.expired.len()
+    }
+
     fn records(&self, group: &str) -> impl Iterator<Item = GroupRecord> {
         let generation = self.generation.iter().map(move |generation| GroupRecord::Group {
             group: group.to_owned(),
@@ -103,20 +152,15 @@ impl StoredState {
                     Some(offset) => entry.offsets.insert(partition.clone(), offset),
                     None => entry.offsets.remove(partition),
                 };
-                let is_outdated = |expired: &ExpiredOffsets| {
-                    value.as_ref().is_none_or(|new| new.log.is_some_and(|log| log.0 > expired.log))
-                };
-                if entry.expired.get(partition).is_some_and(is_outdated) {
-                    entry.expired.remove(partition);
-                    self.bytes -= offset_bytes(partition, "");
-                }
+                let removed = entry.remove_outdated_counts(partition, previous.as_ref());
+                self.bytes -= removed * offset_bytes(partition, "");
                 let bytes = |offset: &StoredOffset| offset_bytes(partition, &offset.metadata);
                 self.count_bytes(previous.as_ref().map(bytes), value.as_ref().map(bytes));
                 self.remove_if_empty(group);
             }
             GroupRecord::Expired { group, partition, value } => {
                 if let Some(entry) = self.groups.get_mut(group)
-                    && entry.offsets.contains_key(partition)
+                    && entry.has_offset_in(&partition.topic)
                     && entry.expired.insert(partition.clone(), *value).is_none()
                 {
                     self.bytes += offset_bytes(partition, "");

@@ -23,13 +23,13 @@ use pyralog_api::{
     GroupDetails, GroupList, GroupListEntry, GroupMember, GroupOffset, ShareGroupDetails,
 };
 use pyralog_groups::{
-    ClusterGroups, DescribedMember, FetchOffsets, GroupDescription, GroupError, GroupState,
-    GroupSummary, Groups, PartitionOffset, TopicPartition,
+    ClusterGroups, DescribedMember, GroupDescription, GroupError, GroupState, GroupSummary, Groups,
+    PartitionOffset, TopicPartition,
 };
 use pyralog_model::{ApiError, ErrorCode, ResourceType};
 use pyralog_shares::ShareSession;
 use pyralog_shen::{Shen, Watermarks};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub struct GroupContext {
     groups: Groups,
@@ -99,8 +99,8 @@ pub async fn describe(
         FoundGroup::Share(group) => return Ok(Json(shares::details(group))),
         FoundGroup::Missing => return Err(http_error(&name, GroupError::NotFound)),
     };
-    let fetch = FetchOffsets { group: name.clone(), partitions: None };
-    let offsets = context.groups.fetch(fetch).await.map_err(|error| http_error(&name, error))?;
+    let offsets = context.groups.fetch_with_counts(name.clone()).await;
+    let offsets = offsets.map_err(|error| http_error(&name, error))?;
     Ok(Json(group_details(&context, group, offsets).await))
 }
 
@@ -171,9 +171,17 @@ async fn group_details(
     offsets: Vec<PartitionOffset>,
 ) -> GroupDetails {
     let members: Vec<GroupMember> = group.members.into_iter().map(group_member).collect();
-    // The partitions that the group has an offset for, or that a member reads.
+    // The partitions that have an offset or a count of losses, or that a member reads.
     let mut partitions =
         BTreeMap::from_iter(offsets.into_iter().map(|it| (it.partition.clone(), (it, None))));
+    // A subscription covers a whole log, so its other partitions are part of the lag.
+    let topics = partitions.keys().filter(|_| group.summary.protocol_type == "consumer");
+    for topic in BTreeSet::from_iter(topics.map(|it| it.topic.clone())) {
+        for partition in 0..context.shen.view().log(&topic).map_or(0, |log| log.partitions) {
+            let key = TopicPartition { topic: topic.clone(), partition };
+            partitions.entry(key.clone()).or_insert((PartitionOffset::uncommitted(key), None));
+        }
+    }
     for member in &members {
         for assigned in &member.assigned {
             for &partition in &assigned.partitions {
@@ -191,13 +199,16 @@ async fn group_details(
     let offset = |(((offset, member), watermarks), lag)| {
         group_offset(&groups, offset, member, watermarks, lag)
     };
+    let rows = offsets.into_iter().zip(readers).zip(watermarks).zip(lags).map(offset);
+    let matters =
+        |it: &GroupOffset| it.committed.is_some() || it.member.is_some() || it.end != Some(0);
     GroupDetails {
         summary: list_entry(group.summary),
         generation: group.generation,
         assignor: group.protocol,
         leader: group.leader,
         members,
-        offsets: offsets.into_iter().zip(readers).zip(watermarks).zip(lags).map(offset).collect(),
+        offsets: rows.filter(matters).collect(),
         share: None,
     }
 }
@@ -231,7 +242,7 @@ fn group_offset(
 
 fn http_error(group: &str, error: GroupError) -> HttpError {
     match error {
-        GroupError::Loading => ApiError::unavailable("the group's coordinator").into(),
+        GroupError::Loading => pyralog_groups::no_coordinator().into(),
         GroupError::Unavailable(cause) => cause.into(),
         GroupError::OtherType(_) => HttpError::new(ErrorCode::GroupExists, error.to_string()),
         GroupError::InvalidGroup => HttpError::new(ErrorCode::GroupNameInvalid, error.to_string()),

@@ -105,7 +105,10 @@ impl Mirror {
         let (has_had_member, offsets) = match cluster.describe(&group.name).await {
             Err(GroupError::NotFound) => (false, Vec::new()),
             described => {
-                (!described?.summary.protocol_type.is_empty(), cluster.offsets(&group.name).await?)
+                let has_had_member = !described?.summary.protocol_type.is_empty();
+                let mut offsets = cluster.offsets(&group.name).await?;
+                offsets.retain(|offset| offset.committed.is_some());
+                (has_had_member, offsets)
             }
         };
         let is_mirrored = |topic: &str| {

@@ -126,7 +126,17 @@ fn summary_line(group: &GroupDetails) -> String {
     let committed = || group.offsets.iter().filter(|offset| offset.committed.is_some());
     let lag: Option<u64> = committed().map(|offset| offset.lag).sum();
     line.push_str(&format!(", lag {}", or_dash(lag)));
-    let expired = committed().filter_map(|offset| offset.expired_max).fold(0, u64::saturating_add);
+    let is_unread = |offset: &&GroupOffset| offset.committed.is_none() && offset.end != Some(0);
+    if let (unread @ 1.., Some(_)) =
+        (group.offsets.iter().filter(is_unread).count(), committed().next())
+    {
+        line.push_str(&format!(
+            " plus that of {unread} uncommitted of {} partitions",
+            group.offsets.len()
+        ));
+    }
+    let counts = group.offsets.iter().filter_map(|offset| offset.expired_max);
+    let expired = counts.fold(0, u64::saturating_add);
     if expired > 0 {
         line.push_str(&format!(", expired at most {expired}"));
         if committed().any(|offset| offset.expired_max.is_none()) {

@@ -1,7 +1,7 @@
 //! Compares the offsets of this node's groups with the starts of their partitions.
 
 use super::{GroupResult, Groups, unexpected_response};
-use crate::protocol::{CommitOffsets, OffsetToCommit};
+use crate::protocol::{CommitOffsets, OffsetToCommit, TopicPartition};
 use crate::state_machine::{GroupRequest, GroupResponse, LOSS_WARNING_TIME};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,9 +14,9 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Groups {
     /// Stores how many removed offsets a commit passes, because nothing would show them afterwards. Commits for
-    /// logs without a limit of retention do not pay for the lookup.
-    pub(super) async fn count_skipped(&self, commit: &CommitOffsets) {
-        let Some(shen) = &self.shen else { return };
+    /// logs without a limit of retention do not pay for the lookup. Returns the partitions for `begin_counts`.
+    pub(super) async fn count_skipped(&self, commit: &CommitOffsets) -> BTreeSet<TopicPartition> {
+        let Some(shen) = &self.shen else { return BTreeSet::new() };
         let has_retention = |offset: &&OffsetToCommit| {
             let log = shen.view().log(&offset.partition.topic);
             log.is_some_and(|log| log.settings.cleanup.has_retention_limit())
@@ -24,8 +24,12 @@ impl Groups {
         let offsets = commit.offsets.iter().filter(has_retention);
         let partitions = BTreeSet::from_iter(offsets.map(|offset| offset.partition.clone()));
         if partitions.is_empty() || !self.logs().stores_expired_offsets() {
-            return;
+            return BTreeSet::new();
         }
+        // A consumer that is no member may have chosen only some partitions.
+        let topics = partitions.iter().filter(|_| !commit.member.is_empty()).map(|it| &it.topic);
+        let with_count = |topic: &String| Some((topic.clone(), shen.view().log(topic)?.partitions));
+        let logs = BTreeSet::from_iter(topics).into_iter().filter_map(with_count).collect();
         let lookup = timeout(LOOKUP_TIMEOUT, self.logs().log_starts(partitions.clone()));
         let mut starts = lookup.await.unwrap_or_default();
         let silent = partitions.into_iter().filter(|it| !starts.contains_key(it)).collect();
@@ -36,9 +40,34 @@ impl Groups {
             }
         }
         // If the coordinator is not available, the commit fails too.
-        let _ = self
-            .call(&commit.group, GroupRequest::CountExpired(commit.group.clone(), starts, silent))
-            .await;
+        let request = GroupRequest::CountExpired(commit.group.clone(), starts, silent, logs);
+        let Ok(GroupResponse::Partitions(mut uncounted)) = self.call(&commit.group, request).await
+        else {
+            return BTreeSet::new();
+        };
+        for offset in &commit.offsets {
+            uncounted.remove(&offset.partition);
+        }
+        uncounted
+    }
+
+    /// Follows a commit. The count of a partition that does not answer begins at 0, so that it stays an upper bound.
+    pub(super) async fn begin_counts(&self, group: &str, partitions: BTreeSet<TopicPartition>) {
+        if partitions.is_empty() {
+            return;
+        }
+        let lookup = timeout(LOOKUP_TIMEOUT, self.logs().log_starts(partitions.clone()));
+        let found = lookup.await.unwrap_or_default();
+        let starts = partitions.into_iter().filter_map(|partition| {
+            let start = match found.get(&partition) {
+                Some(start) => (start.log, start.offset),
+                None => (self.logs().log_number(&partition.topic)?, 0),
+            };
+            Some((partition, start))
+        });
+        // After a failure, the next commit tries again.
+        let _ =
+            self.call(group, GroupRequest::BeginCounts(group.to_owned(), starts.collect())).await;
     }
 
     /// The idle groups that nearly full coordinators have deleted since the start of this node.

@@ -2,6 +2,9 @@
 //!
 //! An idle group keeps an offset while the log has that position. Afterwards it keeps it for the retention
 //! time, so that the loss stays visible.
+//!
+//! Many clients commit only for partitions from which they have consumed. So the first commit of a member in a log also
+//! stores the starts of its other partitions, and their losses count from there.
 
 use super::GroupCoordinator;
 use super::admin::deleted_offset;
@@ -11,7 +14,8 @@ use super::timers::Timer;
 use crate::lost_offsets::committed_offsets;
 use crate::protocol::{EmptyRuns, ExpiredOffsets, LogStarts, TopicPartition};
 use crate::record::{GroupRecord, StoredOffset};
-use crate::stored_state::StoredGroup;
+use crate::stored_state::{StoredGroup, partitions_of};
+use pyralog_model::LogNumber;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -19,9 +23,9 @@ use std::time::Duration;
 pub(crate) const LOSS_WARNING_TIME: Duration = Duration::from_hours(24);
 
 impl GroupCoordinator {
-    /// The partitions in which a group has an offset.
+    /// The partitions in which the losses of a group are counted.
     pub fn partitions(&self) -> BTreeSet<TopicPartition> {
-        let all = self.stored.groups().flat_map(|(_, group)| group.offsets.keys());
+        let all = self.stored.groups().flat_map(|(_, group)| group.partitions());
         BTreeSet::from_iter(all).into_iter().cloned().collect()
     }
 
@@ -42,16 +46,18 @@ impl GroupCoordinator {
         partition: &TopicPartition,
         starts: &LogStarts,
     ) -> Option<ExpiredOffsets> {
-        let (start, stored) = (starts.get(partition)?, group.offsets.get(partition)?);
+        let (start, stored) = (starts.get(partition)?, group.offsets.get(partition));
         let known = group.expired.get(partition).copied().unwrap_or_default();
-        let uncounted = |offset: &StoredOffset| {
+        let uncounted = |offset: Option<&StoredOffset>| {
+            let (next, log) =
+                offset.map_or((0, Some(LogNumber(known.log))), |it| (it.offset, it.log));
             let is_of_log =
-                offset.log.is_none_or(|log| log == start.log || start.earlier_logs.contains(&log));
-            Some(known.uncounted(offset.offset, start.offset)).filter(|it| is_of_log && *it > 0)
+                log.is_none_or(|log| log == start.log || start.earlier_logs.contains(&log));
+            Some(known.uncounted(next, start.offset)).filter(|it| is_of_log && *it > 0)
         };
         // The search for a pending commit is slow, and most partitions have no loss.
         uncounted(stored)?;
-        let more = uncounted(self.context.pending_offset(name, partition).unwrap_or(stored))?;
+        let more = uncounted(self.context.pending_offset(name, partition).or(stored))?;
         Some(ExpiredOffsets {
             count: known.count.saturating_add(if start.is_in_memory { 0 } else { more }),
             end: start.offset,
@@ -70,7 +76,7 @@ impl GroupCoordinator {
         is_wanted: fn(&StoredGroup, &TopicPartition) -> bool,
     ) {
         let Some(group) = self.stored.group(name) else { return };
-        let partitions = group.offsets.keys().filter(|partition| is_wanted(group, partition));
+        let partitions = group.partitions().filter(|partition| is_wanted(group, partition));
         let records = Vec::from_iter(partitions.filter_map(|partition| {
             let checked = || {
                 let known = group.expired.get(partition).filter(|it| it.unchecked.is_some())?;
@@ -88,12 +94,63 @@ impl GroupCoordinator {
     pub(super) fn note_unchecked(&mut self, name: &str, silent: &BTreeSet<TopicPartition>) {
         let Some(group) = self.stored.group(name) else { return };
         let records = Vec::from_iter(silent.iter().filter_map(|partition| {
-            let stored = group.offsets.get(partition)?;
-            let known = group.expired.get(partition).copied().unwrap_or_default();
-            let unchecked = Some(u64::try_from(stored.offset).ok()?);
-            let log = known.log.max(stored.log?.0);
-            let value = ExpiredOffsets { unchecked, log, ..known };
+            let counted = group.expired.get(partition).copied();
+            let (next, log) = match group.offsets.get(partition) {
+                Some(stored) => (u64::try_from(stored.offset).ok()?, stored.log?.0),
+                None => (0, counted?.log),
+            };
+            let known = counted.unwrap_or_default();
+            let value = ExpiredOffsets { unchecked: Some(next), log: known.log.max(log), ..known };
             known.unchecked.is_none().then(|| expired_record(name, partition, value))
+        }));
+        self.write_if_any(records);
+    }
+
+    /// The partitions of these logs whose losses are not counted for a group. Each log comes with its number of partitions.
+    pub(super) fn uncounted_partitions(
+        &self,
+        name: &str,
+        logs: &BTreeMap<String, u32>,
+    ) -> BTreeSet<TopicPartition> {
+        let mut missing = BTreeSet::new();
+        // The counts must leave room for offsets.
+        if self.stored.bytes() > self.context.settings.limits.state_bytes_max / 2 {
+            return missing;
+        }
+        for (topic, &partitions) in logs {
+            let mut numbers = vec![true; partitions as usize];
+            if let Some(group) = self.stored.group(name) {
+                let committed = group.offsets.range(partitions_of(topic)).map(|(key, _)| key);
+                let counted = group.expired.range(partitions_of(topic)).map(|(key, _)| key);
+                for key in committed.chain(counted).filter(|key| key.partition < partitions) {
+                    numbers[key.partition as usize] = false;
+                }
+            }
+            let absent = (0..partitions).filter(|partition| numbers[*partition as usize]);
+            missing
+                .extend(absent.map(|partition| TopicPartition { topic: topic.clone(), partition }));
+        }
+        missing
+    }
+
+    /// Counts the losses of partitions without a committed offset from these starts on.
+    pub(super) fn begin_counts(
+        &mut self,
+        name: &str,
+        starts: &BTreeMap<TopicPartition, (LogNumber, u64)>,
+    ) {
+        let Some(group) = self.stored.group(name) else { return };
+        let new = starts.iter().filter(|(partition, _)| {
+            !group.offsets.contains_key(partition)
+                && !group.expired.contains_key(partition)
+                && group.has_offset_in(&partition.topic)
+        });
+        let records = Vec::from_iter(new.map(|(partition, &(log, end))| {
+            expired_record(
+                name,
+                partition,
+                ExpiredOffsets { end, log: log.0, ..Default::default() },
+            )
         }));
         self.write_if_any(records);
     }
@@ -127,11 +184,15 @@ impl GroupCoordinator {
     pub(super) fn note_losses(&mut self, starts: &LogStarts) {
         let with_counts = self.stored.groups().filter(|(_, group)| !group.expired.is_empty());
         for name in Vec::from_iter(with_counts.map(|(name, _)| name.clone())) {
-            self.store_losses(&name, starts, is_unchecked);
+            self.store_losses(&name, starts, |group, partition| {
+                is_unchecked(group, partition) || !group.offsets.contains_key(partition)
+            });
         }
         for (name, _) in self.idle_groups() {
             self.store_losses(&name, starts, |group, partition| {
-                lost_at_ms(group, partition).is_none() && !is_unchecked(group, partition)
+                group.offsets.contains_key(partition)
+                    && lost_at_ms(group, partition).is_none()
+                    && !is_unchecked(group, partition)
             });
         }
     }
@@ -140,7 +201,7 @@ impl GroupCoordinator {
         let (oldest, mut losses) =
             (self.context.expiry_cutoff_ms(LOSS_WARNING_TIME), BTreeMap::new());
         for (name, group) in self.stored.groups() {
-            let counts = group.offsets.keys().filter_map(|partition| {
+            let counts = group.partitions().filter_map(|partition| {
                 let is_recent = |it: &ExpiredOffsets| {
                     it.at_ms > oldest || lost_at_ms(group, partition).is_some()
                 };

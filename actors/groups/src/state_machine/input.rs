@@ -75,8 +75,10 @@ pub enum GroupRequest {
     /// The response is `Done`, or `NotFound` if the name was not reserved.
     ReleaseName(String),
     /// Stores how many offsets before these starts a group has not read, and which partitions gave no start.
-    /// The response is `Done`, at once.
-    CountExpired(String, LogStarts, BTreeSet<TopicPartition>),
+    /// The response comes at once: the `Partitions` of the last logs whose losses are not counted yet.
+    CountExpired(String, LogStarts, BTreeSet<TopicPartition>, BTreeMap<String, u32>),
+    /// Counts the losses of such partitions from these offsets on. The response is `Done`, at once.
+    BeginCounts(String, BTreeMap<TopicPartition, (LogNumber, u64)>),
     /// The response is `Partitions`.
     ListPartitions,
     /// The response is `Losses`.
@@ -95,6 +97,7 @@ impl GroupRequest {
                 | GroupRequest::Commit(_)
                 | GroupRequest::CopyOffsets(_)
                 | GroupRequest::CountExpired(..)
+                | GroupRequest::BeginCounts(..)
                 | GroupRequest::CommitInTransaction { .. }
                 | GroupRequest::Transaction(TransactionRequest::Producer(_))
                 | GroupRequest::Delete(_)
@@ -128,7 +131,7 @@ pub enum GroupResponse {
     ConsumersDescribed(ConsumerGroupDescription),
     /// The result of a request about transactions.
     Transaction(TransactionResult),
-    /// The partitions in which a group has an offset.
+    /// Some partitions.
     Partitions(BTreeSet<TopicPartition>),
     /// The groups that have lost unread offsets lately, or have not gone on since then, with the count.
     Losses(BTreeMap<String, u64>),
@@ -151,7 +154,9 @@ impl OffsetLookup {
     pub fn into_offset(self, log: Option<LogNumber>) -> PartitionOffset {
         let stored = self.stored.filter(|offset| offset.is_of(log));
         let committed = stored.map(StoredOffset::into_committed);
-        PartitionOffset { partition: self.partition, committed, expired: self.expired }
+        let is_of_log = committed.is_some() || log.is_some_and(|log| log.0 == self.expired.log);
+        let expired = if is_of_log { self.expired } else { ExpiredOffsets::default() };
+        PartitionOffset { partition: self.partition, committed, expired }
     }
 }
 

@@ -131,7 +131,8 @@ impl GroupCoordinator {
             group?.offsets.get(partition).cloned()
         };
         let partitions = fetch.partitions.unwrap_or_else(|| {
-            group.map(|group| group.offsets.keys().cloned().collect()).unwrap_or_default()
+            let all = BTreeSet::from_iter(group.into_iter().flat_map(StoredGroup::partitions));
+            all.into_iter().cloned().collect()
         });
         let lookup = |partition| {
             let stored = stored_offset(&partition);

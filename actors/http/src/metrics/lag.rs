@@ -4,7 +4,7 @@ use super::PrometheusPage;
 use crate::actors::SNAPSHOT_TIMEOUT;
 use crate::context::HttpContext;
 use futures::{StreamExt, stream};
-use pyralog_groups::{ClusterGroups, FetchOffsets, GroupState, Groups, PartitionOffset};
+use pyralog_groups::{ClusterGroups, GroupState, Groups, PartitionOffset};
 use pyralog_model::PartitionId;
 use pyralog_shen::Shen;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -74,7 +74,7 @@ async fn collect_lags(groups: &Groups, shen: &Shen, lags: &mut Vec<PartitionLag>
     let counts = all_groups.lags(&offsets, &watermarks).await;
     let figures = watermarks.into_iter().zip(counts);
     for ((group, offset), (watermarks, lag)) in names.into_iter().zip(offsets).zip(figures) {
-        is_complete &= lag.is_some();
+        is_complete &= lag.is_some() || offset.committed.is_none();
         let expired = watermarks.and_then(|watermarks| all_groups.expired(&offset, watermarks));
         let (log, partition) = (offset.partition.topic, offset.partition.partition);
         lags.push(PartitionLag { group, log, partition, lag, expired });
@@ -92,7 +92,7 @@ async fn collect_offsets(
     // Abandoned groups must not take the series of active groups.
     list.sort_by_key(|group| group.members == 0);
     let fetch = |group: String| async move {
-        let offsets = groups.fetch(FetchOffsets { group: group.clone(), partitions: None }).await;
+        let offsets = groups.fetch_with_counts(group.clone()).await;
         offsets.map(|offsets| (group, offsets))
     };
     let names = list.into_iter().map(|group| group.group);
@@ -114,9 +114,9 @@ async fn collect_offsets(
     is_complete
 }
 
-/// `None` if there is no committed offset, or the partition does not exist.
+/// `None` if the partition does not exist.
 fn existing(shen: &Shen, group: &str, offset: PartitionOffset) -> Option<CommittedOffset> {
-    let of = offset.committed.as_ref().map(|_| &offset.partition)?;
+    let of = &offset.partition;
     let log = shen.view().log(&of.topic).filter(|log| of.partition < log.partitions)?;
     let id = PartitionId::new(log.number.0, of.partition);
     Some(CommittedOffset { group: group.to_owned(), id, offset })

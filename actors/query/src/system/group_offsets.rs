@@ -23,7 +23,11 @@ pub static GROUP_OFFSETS: SystemTableDefinition = SystemTableDefinition {
         ("group_name", Text, "the group"),
         ("log", Text, "the log"),
         ("partition", Number, "the partition"),
-        ("committed", Number, "the next offset that the group reads"),
+        (
+            "committed",
+            Number,
+            "the next offset that the group reads; NULL if records have expired before its first commit in the partition",
+        ),
         (
             "high",
             Number,
@@ -61,7 +65,6 @@ async fn of_group(sources: SystemSources, group: String) -> Result<Vec<Row>, Api
         Err(GroupError::NotFound) => Vec::new(),
         offsets => offsets.map_err(refused)?,
     };
-    offsets.retain(|offset| offset.committed.is_some());
     offsets.sort_by(|a, b| a.partition.cmp(&b.partition));
     let partitions = offsets.iter().map(|o| (&*o.partition.topic, o.partition.partition));
     let watermarks = groups.watermarks(partitions).await;
@@ -77,15 +80,19 @@ fn row(
     watermarks: Option<Watermarks>,
     lag: Option<u64>,
 ) -> Option<Row> {
-    let at = offset.committed.as_ref()?;
+    let at = offset.committed.as_ref();
+    let expired = watermarks.and_then(|watermarks| groups.expired(offset, watermarks));
+    if at.is_none() && expired.is_none_or(|count| count == 0) {
+        return None;
+    }
     Some(vec![
         group.into(),
         offset.partition.topic.as_str().into(),
         number(offset.partition.partition),
-        number(at.offset),
+        optional_number(at.map(|at| at.offset)),
         optional_number(watermarks.map(|watermarks| watermarks.high.0)),
         optional_number(lag),
-        Some(at.metadata.as_str()).filter(|text| !text.is_empty()).into(),
-        optional_number(watermarks.and_then(|watermarks| groups.expired(offset, watermarks))),
+        at.map(|at| at.metadata.as_str()).filter(|text| !text.is_empty()).into(),
+        optional_number(expired),
     ])
 }

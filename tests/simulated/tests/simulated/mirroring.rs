@@ -64,6 +64,6 @@ fn decompress(mut batch: FetchedBatch) -> FetchedBatch {
 }
 
 #[track_caller]
-fn assert_has(text: impl AsRef<str>, words: &str) {
+pub fn assert_has(text: impl AsRef<str>, words: &str) {
     assert!(text.as_ref().contains(words), "{words:?} is not in {:?}", text.as_ref());
 }

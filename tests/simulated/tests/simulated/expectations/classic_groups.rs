@@ -1,6 +1,7 @@
 //! Consumer groups with JoinGroup and SyncGroup, in which a member assigns the partitions.
 
 use super::{kill_coordinator, text};
+use crate::mirroring::assert_has;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::consumer_protocol_assignment::TopicPartition;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -220,5 +221,53 @@ fn a_group_keeps_its_members_and_offsets_when_its_coordinator_dies() {
         first.leave();
         assert_eq!(summary(&cluster), "classic,Empty,0");
         assert_eq!(cluster.committed_offset(GROUP, LOG, partition), Some(6));
+    });
+}
+
+#[test]
+fn losses_count_in_a_partition_for_which_a_member_has_not_committed_yet() {
+    simulate(|| {
+        let cluster = start_with_log(Cluster::plan());
+        let log = cluster.log(LOG);
+        let produce = |count| {
+            for partition in [0, 1] {
+                cluster.producer().send_values(LOG, partition, vec!["v"; count]).unwrap();
+            }
+        };
+        let expire = |end| {
+            log.alter(&[("retention.ms", "1")]);
+            let starts = || [0, 1].map(|partition| cluster.offset_at(LOG, partition, -2).unwrap());
+            eventually("the retention", starts, |starts| *starts == [end; 2]);
+            log.alter(&[("retention.ms", "3600000")]);
+        };
+        let commit = |partition, offset| {
+            let member = ClassicMember::join(&cluster);
+            member.commit(partition, offset).unwrap();
+            member.leave();
+        };
+        let described = || cluster.run(&["group", "describe", GROUP]);
+        let query = "SELECT expired_max FROM sys.group_offsets ORDER BY partition";
+
+        // These records have expired before the group began.
+        produce(5);
+        expire(5);
+        produce(10);
+        commit(1, 8);
+        assert_has(described(), "lag 7 plus that of 1 uncommitted of 2 partitions\n");
+        assert_eq!(cluster.sql(query), ["0"]);
+
+        cluster.restart();
+        expire(15);
+        assert_has(described(), "expired at most 17\n");
+        assert_eq!(cluster.sql(query), ["10", "7"]);
+        assert_has(cluster.run(&["status"]), "may have lost unread records, at most 17;");
+        assert_eq!(cluster.committed_offset(GROUP, LOG, 0), None);
+
+        produce(1);
+        commit(0, 16);
+        commit(1, 16);
+        assert_has(described(), "lag 0, expired at most 17\n");
+        cluster.run(&["group", "delete", GROUP]);
+        assert_eq!(cluster.sql("SELECT count(*) FROM sys.groups"), ["0"]);
     });
 }
