@@ -313,7 +313,7 @@ fn not_executed(
             names(true)
         ),
         _ => format!(
-            "no Obelisk answered within {seconds} s; tried {}{cause}. Existing logs are served; \
+            "no Obelisk has answered; tried {}{cause}. Existing logs are served; \
              try again when an Obelisk is back",
             names(false)
         ),

@@ -74,7 +74,8 @@ impl NodeRequest for WaitRequest {
 impl Shares {
     pub(crate) fn leader_of(&self, id: PartitionId) -> Result<NodeNumber, ApiError> {
         let leader = self.shen.view().partition_copies(id).and_then(|it| it.leader);
-        leader.ok_or_else(|| ApiError::unavailable("the partition"))
+        let message = "a partition has no leader; try again, or see `pyralog status`";
+        leader.ok_or_else(|| ApiError::new(ErrorCode::Unavailable, message))
     }
 
     /// Sends a request that is safe to repeat to the leader of a partition.

@@ -165,7 +165,7 @@ fn remaining(status: &BackupResponse) -> Option<Remaining> {
     } else {
         open().next()?;
         format!(
-            "the records are restored; making the copies of {}, which waits for nodes that are down",
+            "the records are restored; making the copies of {}, which needs all of their nodes",
             format_count(open().count() as u64, "partition")
         )
     };

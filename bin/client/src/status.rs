@@ -107,10 +107,13 @@ fn rows(status: StatusResponse, scheme: &str) -> Vec<(&'static str, Option<Strin
         ("index", status.directory_index.map(|index| directory(index, status.directory_copy))),
         ("error", status.coordination_error),
     ];
+    let is_alone = !status.obelisks.is_empty() && status.obelisks.iter().all(|obelisk| !obelisk.up);
+    let without_lease = (is_alone && status.logs.is_some())
+        .then(|| "none; records get no ids until an Obelisk answers".to_owned());
     let obelisks = status.obelisks.into_iter().map(|line| ("obelisk", Some(obelisk(line))));
     rows.extend(obelisks);
     rows.extend([
-        ("lease", status.lease.map(lease)),
+        ("lease", status.lease.map(lease).or(without_lease)),
         ("ids", status.ids_issued.map(|count| format!("{count} issued"))),
         ("store", Some(format!("{} (boot {})", status.store, status.boot))),
         ("data", Some(status.data_dir)),

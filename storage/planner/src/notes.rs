@@ -69,12 +69,12 @@ fn of_node(layout: &Layout<'_>, absences: &Absences, node: NodeNumber) -> Option
         }
         (false, Some(after)) => {
             format!(
-                "node {name} has not answered for {silence}; its copies are repaired after {}",
+                "node {name} has not answered for at least {silence}; its copies are repaired after {}",
                 time(after)
             )
         }
         (false, None) => format!(
-            "node {name} has not answered for {silence}, and repair is off; turn it on with `pyralog \
+            "node {name} has not answered for at least {silence}, and repair is off; turn it on with `pyralog \
              cluster set repair_after=15m`"
         ),
     })

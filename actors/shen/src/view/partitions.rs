@@ -207,7 +207,14 @@ impl ClusterView {
                             id.partition.0, log.name
                         ),
                     ),
-                    None => ApiError::unavailable("the partition"),
+                    None => ApiError::new(
+                        ErrorCode::Unavailable,
+                        format!(
+                            "partition {} of log '{}' is starting, or too few of its nodes are up; try \
+                             again, or see `pyralog status`",
+                            id.partition.0, log.name
+                        ),
+                    ),
                 },
             }),
         }

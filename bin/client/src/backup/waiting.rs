@@ -48,7 +48,10 @@ pub(crate) async fn wait_for(
             }
             // No server has ever answered.
             Err(failure) if failure.code.is_none() && progress.is_empty() => return Err(failure),
-            Err(failure) => Some(failure),
+            Err(failure) => {
+                note = format!("trying again: {}", failure.message());
+                Some(failure)
+            }
         };
         if let Some(failure) = failure.filter(|it| progress_at.elapsed() >= time_limit(it.code)) {
             return Err(failure);
