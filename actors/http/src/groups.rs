@@ -26,7 +26,7 @@ use pyralog_groups::{
     ClusterGroups, DescribedMember, GroupDescription, GroupError, GroupState, GroupSummary, Groups,
     PartitionOffset, TopicPartition,
 };
-use pyralog_model::{ApiError, ErrorCode, ResourceType};
+use pyralog_model::{ErrorCode, ResourceType};
 use pyralog_shares::ShareSession;
 use pyralog_shen::{Shen, Watermarks};
 use std::collections::{BTreeMap, BTreeSet};

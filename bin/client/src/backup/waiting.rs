@@ -33,7 +33,8 @@ pub(crate) async fn wait_for(
     let (mut progress, mut progress_at) = (String::new(), Instant::now());
     let (mut shown, mut shown_at) = (String::new(), Instant::now());
     loop {
-        let (asked_at, mut note) = (Instant::now(), progress.clone());
+        let asked_at = Instant::now();
+        let note;
         let failure = match ask().await {
             Ok(status) => {
                 let Some(Remaining { text, error }) = remaining(&status) else { return Ok(status) };
