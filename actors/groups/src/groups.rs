@@ -279,6 +279,11 @@ impl Groups {
         {
             (stored.log, stored.leader_epoch) = (Some(log), -1);
             stored.offset = stored.offset.min(end.0 as i64);
+        } else if lookup.stored.is_none()
+            && (1..log.0).contains(&lookup.expired.log)
+            && let Ok(Some(_)) = self.shared.logs.inherited_end(id, LogNumber(lookup.expired.log))
+        {
+            lookup.expired.log = log.0;
         }
         Ok(())
     }

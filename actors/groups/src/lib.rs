@@ -61,7 +61,7 @@ pub use record::{
 pub use settings::{CONSENT_LIFETIME, GroupLimits, GroupSettings, TransactionSettings};
 pub use state_machine::{
     CallerId, CoordinatorEffect, CoordinatorInput, CoordinatorTime, GroupCoordinator, GroupRequest,
-    GroupResponse, LogIdentity, OffsetLookup, WriteId,
+    GroupResponse, LogIdentity, LogSizes, OffsetLookup, WriteId,
 };
 pub use stored_state::{LogReplay, ReplayError, ReplayedLog, StoredGroup, StoredState};
 pub use transactions::Transactions;

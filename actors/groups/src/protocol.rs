@@ -231,6 +231,11 @@ pub struct ExpiredOffsets {
 }
 
 impl ExpiredOffsets {
+    /// A count that omits the offsets before `start`.
+    pub fn from_start(log: LogNumber, start: u64) -> ExpiredOffsets {
+        ExpiredOffsets { end: start, log: log.0, ..ExpiredOffsets::default() }
+    }
+
     /// The offsets between a committed offset and the start of its partition that `count` lacks.
     pub fn uncounted(&self, committed: i64, start: u64) -> u64 {
         let Ok(next) = u64::try_from(committed) else { return 0 };
@@ -255,6 +260,13 @@ pub struct LogStart {
     pub earlier_logs: Vec<LogNumber>,
     /// The offsets of a log in memory jump at each restart, so they do not tell how many records are lost.
     pub is_in_memory: bool,
+}
+
+impl LogStart {
+    /// True if the partition has the offsets of this log.
+    pub fn continues(&self, log: LogNumber) -> bool {
+        log == self.log || self.earlier_logs.contains(&log)
+    }
 }
 
 /// The starts of some partitions.

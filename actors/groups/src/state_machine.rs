@@ -46,7 +46,7 @@ pub(crate) use expiry::LOSS_WARNING_TIME;
 use group::Group;
 pub use input::{
     CallerId, CoordinatorEffect, CoordinatorInput, CoordinatorTime, GroupRequest, GroupResponse,
-    LogIdentity, OffsetLookup, WriteId,
+    LogIdentity, LogSizes, OffsetLookup, WriteId,
 };
 use pyralog_env::MonotonicTime;
 use std::collections::{BTreeMap, VecDeque};
@@ -62,6 +62,7 @@ pub struct GroupCoordinator {
     waiting_fetches: VecDeque<(WriteId, CallerId, FetchOffsets)>,
     context: CoordinatorContext,
     timers_fired: u64,
+    counts_paused_until: MonotonicTime,
 }
 
 impl GroupCoordinator {
@@ -135,8 +136,8 @@ impl GroupCoordinator {
                 let uncounted = self.uncounted_partitions(&group, &logs);
                 self.context.respond(caller, Ok(GroupResponse::Partitions(uncounted)));
             }
-            GroupRequest::BeginCounts(group, starts) => {
-                self.begin_counts(&group, &starts);
+            GroupRequest::BeginCounts(group, starts, is_partial) => {
+                self.begin_counts(&group, &starts, is_partial);
                 self.context.respond(caller, Ok(GroupResponse::Done));
             }
             GroupRequest::ListPartitions => {

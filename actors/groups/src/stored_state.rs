@@ -9,6 +9,7 @@ use crate::record::{
     GroupRecord, GroupRecordError, StoredConsumer, StoredConsumerGroup, StoredGeneration,
     StoredMember, StoredOffset,
 };
+use pyralog_model::LogNumber;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use thiserror::Error;
@@ -36,7 +37,7 @@ pub struct StoredGroup {
     pub consumers: BTreeMap<String, StoredConsumer>,
     /// The committed offsets.
     pub offsets: BTreeMap<TopicPartition, StoredOffset>,
-    /// The losses of unread offsets. A partition without a committed offset is here only while its log has one.
+    /// The losses of unread offsets. Those of a log end with its last offset. Before its first offset, they end with the group.
     pub expired: BTreeMap<TopicPartition, ExpiredOffsets>,
 }
 
@@ -57,7 +58,7 @@ impl StoredGroup {
         self.offsets.keys().chain(self.uncommitted())
     }
 
-    pub(crate) fn has_offset_in(&self, topic: &str) -> bool {
+    fn has_offset_in(&self, topic: &str) -> bool {
         self.offsets.range(partitions_of(topic)).next().is_some()
     }
 
@@ -79,12 +80,8 @@ impl StoredGroup {
         {
             self.expired.remove(partition);
         }
-        if previous.is_some_and(|previous| new.is_none_or(|new| new.log != previous.log)) {
-            let is_read = self.has_offset_in(&partition.topic);
-            let is_outdated = |key: &TopicPartition, it: &mut ExpiredOffsets| {
-                !self.offsets.contains_key(key) && (!is_read || is_older(it))
-            };
-            self.expired.extract_if(partitions_of(&partition.topic), is_outdated).for_each(drop);
+        if new.is_none() && !self.has_offset_in(&partition.topic) {
+            self.expired.extract_if(partitions_of(&partition.topic), |_, _| true).for_each(drop);
         }
         before - self.expired.len()
     }
@@ -134,6 +131,13 @@ impl StoredState {
                 self.bytes -= entry.consumer_group.take().map_or(0, |_| ENTRY_BYTES);
                 let consumers = std::mem::take(&mut entry.consumers);
                 self.bytes -= consumers.values().map(StoredConsumer::bytes).sum::<usize>();
+                if value.is_none() {
+                    let unread = entry.expired.keys().filter(|it| !entry.has_offset_in(&it.topic));
+                    for partition in Vec::from_iter(unread.cloned()) {
+                        entry.expired.remove(&partition);
+                        self.bytes -= offset_bytes(&partition, "");
+                    }
+                }
                 self.count_bytes(
                     previous.as_ref().map(generation_bytes),
                     value.as_ref().map(generation_bytes),
@@ -159,8 +163,13 @@ impl StoredState {
                 self.remove_if_empty(group);
             }
             GroupRecord::Expired { group, partition, value } => {
+                // The first offset of a log is pending during a transaction.
+                let is_new_count = |entry: &StoredGroup| {
+                    *value == ExpiredOffsets::from_start(LogNumber(value.log), value.end)
+                        && (entry.generation.is_some() || entry.consumer_group.is_some())
+                };
                 if let Some(entry) = self.groups.get_mut(group)
-                    && entry.has_offset_in(&partition.topic)
+                    && (entry.has_offset_in(&partition.topic) || is_new_count(entry))
                     && entry.expired.insert(partition.clone(), *value).is_none()
                 {
                     self.bytes += offset_bytes(partition, "");

@@ -28,7 +28,9 @@ impl Groups {
         }
         // A consumer that is no member may have chosen only some partitions.
         let topics = partitions.iter().filter(|_| !commit.member.is_empty()).map(|it| &it.topic);
-        let with_count = |topic: &String| Some((topic.clone(), shen.view().log(topic)?.partitions));
+        let with_count = |topic: &String| {
+            shen.view().log(topic).map(|log| (topic.clone(), (log.number, log.partitions)))
+        };
         let logs = BTreeSet::from_iter(topics).into_iter().filter_map(with_count).collect();
         let lookup = timeout(LOOKUP_TIMEOUT, self.logs().log_starts(partitions.clone()));
         let mut starts = lookup.await.unwrap_or_default();
@@ -51,23 +53,16 @@ impl Groups {
         uncounted
     }
 
-    /// Follows a commit. The count of a partition that does not answer begins at 0, so that it stays an upper bound.
+    /// Follows a commit. A later one tries again after a failure, and for partitions that do not answer.
     pub(super) async fn begin_counts(&self, group: &str, partitions: BTreeSet<TopicPartition>) {
         if partitions.is_empty() {
             return;
         }
         let lookup = timeout(LOOKUP_TIMEOUT, self.logs().log_starts(partitions.clone()));
-        let found = lookup.await.unwrap_or_default();
-        let starts = partitions.into_iter().filter_map(|partition| {
-            let start = match found.get(&partition) {
-                Some(start) => (start.log, start.offset),
-                None => (self.logs().log_number(&partition.topic)?, 0),
-            };
-            Some((partition, start))
-        });
-        // After a failure, the next commit tries again.
+        let starts = lookup.await.unwrap_or_default();
+        let is_partial = starts.len() < partitions.len();
         let _ =
-            self.call(group, GroupRequest::BeginCounts(group.to_owned(), starts.collect())).await;
+            self.call(group, GroupRequest::BeginCounts(group.to_owned(), starts, is_partial)).await;
     }
 
     /// The idle groups that nearly full coordinators have deleted since the start of this node.

@@ -9,10 +9,10 @@
 use super::GroupCoordinator;
 use super::admin::deleted_offset;
 use super::context::AfterWrite;
-use super::input::{CallerId, CoordinatorEffect, GroupResponse};
+use super::input::{CallerId, CoordinatorEffect, GroupResponse, LogSizes};
 use super::timers::Timer;
 use crate::lost_offsets::committed_offsets;
-use crate::protocol::{EmptyRuns, ExpiredOffsets, LogStarts, TopicPartition};
+use crate::protocol::{EmptyRuns, ExpiredOffsets, LogStart, LogStarts, TopicPartition};
 use crate::record::{GroupRecord, StoredOffset};
 use crate::stored_state::{StoredGroup, partitions_of};
 use pyralog_model::LogNumber;
@@ -21,6 +21,8 @@ use std::time::Duration;
 
 /// How long the status mentions a loss of a group that has gone on.
 pub(crate) const LOSS_WARNING_TIME: Duration = Duration::from_hours(24);
+/// No count begins for this time after a partition has given no start, because each attempt can delay a commit.
+const COUNTS_PAUSE: Duration = Duration::from_secs(10);
 
 impl GroupCoordinator {
     /// The partitions in which the losses of a group are counted.
@@ -46,13 +48,13 @@ impl GroupCoordinator {
         partition: &TopicPartition,
         starts: &LogStarts,
     ) -> Option<ExpiredOffsets> {
-        let (start, stored) = (starts.get(partition)?, group.offsets.get(partition));
+        let start = starts.get(partition)?;
+        let stored = group.offsets.get(partition).filter(|it| is_position(it, start));
         let known = group.expired.get(partition).copied().unwrap_or_default();
         let uncounted = |offset: Option<&StoredOffset>| {
             let (next, log) =
                 offset.map_or((0, Some(LogNumber(known.log))), |it| (it.offset, it.log));
-            let is_of_log =
-                log.is_none_or(|log| log == start.log || start.earlier_logs.contains(&log));
+            let is_of_log = log.is_none_or(|log| start.continues(log));
             Some(known.uncounted(next, start.offset)).filter(|it| is_of_log && *it > 0)
         };
         // The search for a pending commit is slow, and most partitions have no loss.
@@ -106,51 +108,54 @@ impl GroupCoordinator {
         self.write_if_any(records);
     }
 
-    /// The partitions of these logs whose losses are not counted for a group. Each log comes with its number of partitions.
+    /// The partitions of these logs whose losses are not counted for a group.
     pub(super) fn uncounted_partitions(
         &self,
         name: &str,
-        logs: &BTreeMap<String, u32>,
+        logs: &LogSizes,
     ) -> BTreeSet<TopicPartition> {
         let mut missing = BTreeSet::new();
         // The counts must leave room for offsets.
-        if self.stored.bytes() > self.context.settings.limits.state_bytes_max / 2 {
+        if self.stored.bytes() > self.context.settings.limits.state_bytes_max / 2
+            || self.context.now.monotonic < self.counts_paused_until
+        {
             return missing;
         }
-        for (topic, &partitions) in logs {
-            let mut numbers = vec![true; partitions as usize];
+        for (topic, &(log, partitions)) in logs {
+            let mut is_missing = vec![true; partitions as usize];
             if let Some(group) = self.stored.group(name) {
-                let committed = group.offsets.range(partitions_of(topic)).map(|(key, _)| key);
-                let counted = group.expired.range(partitions_of(topic)).map(|(key, _)| key);
+                let committed = group.offsets.range(partitions_of(topic));
+                let committed = committed.filter(|(_, it)| it.is_of(Some(log))).map(|(key, _)| key);
+                let counted = group.expired.range(partitions_of(topic));
+                let counted = counted.filter(|(_, it)| it.log == log.0).map(|(key, _)| key);
                 for key in committed.chain(counted).filter(|key| key.partition < partitions) {
-                    numbers[key.partition as usize] = false;
+                    is_missing[key.partition as usize] = false;
                 }
             }
-            let absent = (0..partitions).filter(|partition| numbers[*partition as usize]);
+            let absent = (0..partitions).filter(|partition| is_missing[*partition as usize]);
             missing
                 .extend(absent.map(|partition| TopicPartition { topic: topic.clone(), partition }));
         }
         missing
     }
 
-    /// Counts the losses of partitions without a committed offset from these starts on.
-    pub(super) fn begin_counts(
-        &mut self,
-        name: &str,
-        starts: &BTreeMap<TopicPartition, (LogNumber, u64)>,
-    ) {
+    /// Counts the losses of partitions without a committed offset from these starts on. A restored log keeps its counts.
+    pub(super) fn begin_counts(&mut self, name: &str, starts: &LogStarts, is_partial: bool) {
+        if is_partial {
+            self.counts_paused_until = self.context.now.monotonic + COUNTS_PAUSE;
+        }
         let Some(group) = self.stored.group(name) else { return };
-        let new = starts.iter().filter(|(partition, _)| {
-            !group.offsets.contains_key(partition)
-                && !group.expired.contains_key(partition)
-                && group.has_offset_in(&partition.topic)
-        });
-        let records = Vec::from_iter(new.map(|(partition, &(log, end))| {
-            expired_record(
-                name,
-                partition,
-                ExpiredOffsets { end, log: log.0, ..Default::default() },
-            )
+        let records = Vec::from_iter(starts.iter().map(|(partition, start)| {
+            let known =
+                group.expired.get(partition).filter(|it| start.continues(LogNumber(it.log)));
+            let has_position =
+                group.offsets.get(partition).is_some_and(|it| is_position(it, start));
+            let value = match known {
+                Some(known) => ExpiredOffsets { log: start.log.0, ..*known },
+                None if has_position => ExpiredOffsets::from_start(start.log, 0),
+                None => ExpiredOffsets::from_start(start.log, start.offset),
+            };
+            expired_record(name, partition, value)
         }));
         self.write_if_any(records);
     }
@@ -278,6 +283,11 @@ impl GroupCoordinator {
 
 fn expired_record(name: &str, partition: &TopicPartition, value: ExpiredOffsets) -> GroupRecord {
     GroupRecord::Expired { group: name.to_owned(), partition: partition.clone(), value }
+}
+
+/// False for an offset of a deleted log of the same name.
+fn is_position(offset: &StoredOffset, start: &LogStart) -> bool {
+    offset.log.is_none_or(|log| start.continues(log))
 }
 
 fn is_unchecked(group: &StoredGroup, partition: &TopicPartition) -> bool {

@@ -76,9 +76,10 @@ pub enum GroupRequest {
     ReleaseName(String),
     /// Stores how many offsets before these starts a group has not read, and which partitions gave no start.
     /// The response comes at once: the `Partitions` of the last logs whose losses are not counted yet.
-    CountExpired(String, LogStarts, BTreeSet<TopicPartition>, BTreeMap<String, u32>),
-    /// Counts the losses of such partitions from these offsets on. The response is `Done`, at once.
-    BeginCounts(String, BTreeMap<TopicPartition, (LogNumber, u64)>),
+    CountExpired(String, LogStarts, BTreeSet<TopicPartition>, LogSizes),
+    /// Counts the losses of such partitions from these starts on. The flag says that some gave none.
+    /// The response is `Done`, at once.
+    BeginCounts(String, LogStarts, bool),
     /// The response is `Partitions`.
     ListPartitions,
     /// The response is `Losses`.
@@ -159,6 +160,9 @@ impl OffsetLookup {
         PartitionOffset { partition: self.partition, committed, expired }
     }
 }
+
+/// By name: the number of a log, and how many partitions it has.
+pub type LogSizes = BTreeMap<String, (LogNumber, u32)>;
 
 /// The name of a log, and its number if that is known.
 pub type LogIdentity = (String, Option<LogNumber>);

@@ -53,7 +53,16 @@ impl GroupCoordinator {
         }
         let transactions = TransactionCoordinator::default();
         let waiting_fetches = VecDeque::new();
-        GroupCoordinator { groups, transactions, stored, waiting_fetches, context, timers_fired: 0 }
+        let (timers_fired, counts_paused_until) = (0, context.now.monotonic);
+        GroupCoordinator {
+            groups,
+            transactions,
+            stored,
+            waiting_fetches,
+            context,
+            timers_fired,
+            counts_paused_until,
+        }
     }
 
     /// Plants a bug.

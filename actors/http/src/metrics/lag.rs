@@ -114,9 +114,10 @@ async fn collect_offsets(
     is_complete
 }
 
-/// `None` if the partition does not exist.
+/// `None` if the partition does not exist, or has neither a committed offset nor a stored loss.
 fn existing(shen: &Shen, group: &str, offset: PartitionOffset) -> Option<CommittedOffset> {
-    let of = &offset.partition;
+    let of =
+        (offset.committed.is_some() || offset.expired.count > 0).then_some(&offset.partition)?;
     let log = shen.view().log(&of.topic).filter(|log| of.partition < log.partitions)?;
     let id = PartitionId::new(log.number.0, of.partition);
     Some(CommittedOffset { group: group.to_owned(), id, offset })

@@ -271,3 +271,63 @@ fn losses_count_in_a_partition_for_which_a_member_has_not_committed_yet() {
         assert_eq!(cluster.sql("SELECT count(*) FROM sys.groups"), ["0"]);
     });
 }
+
+#[test]
+fn losses_count_without_a_commit_in_a_log_that_was_created_again() {
+    simulate(|| {
+        let cluster = Cluster::plan().bucket(&Bucket::start()).start();
+        let create = |partition| {
+            let settings = [("retention.ms", "3600000")];
+            cluster.log(LOG).create_with(&settings, json!({ "partitions": PARTITIONS }));
+            let member = ClassicMember::join(&cluster);
+            member.commit(partition, 0).unwrap();
+            member.leave();
+        };
+        create(0);
+        cluster.run(&["log", "delete", LOG]);
+        create(1);
+        for partition in [0, 2] {
+            cluster.producer().send_values(LOG, partition, ["v"; 10]).unwrap();
+        }
+        cluster.log(LOG).alter(&[("retention.ms", "1")]);
+        let counts = || cluster.sql("SELECT expired_max FROM sys.group_offsets ORDER BY partition");
+        eventually("the losses", counts, |counts| *counts == ["10", "0", "10"]);
+        assert_has(cluster.run(&["status"]), "may have lost unread records, at most 20;");
+    });
+}
+
+#[test]
+fn a_partition_that_is_silent_during_the_first_commit_shows_no_loss() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        let layout = json!({ "partitions": PARTITIONS, "replication_factor": 1 });
+        let log = cluster.log(LOG).create_with(&[("retention.ms", "1")], layout);
+        for partition in 0..PARTITIONS {
+            cluster.producer().send_values(LOG, partition, ["v"; 5]).unwrap();
+            eventually(
+                "the retention",
+                || cluster.offset_at(LOG, partition, -2),
+                |it| *it == Ok(5),
+            );
+        }
+        ClassicMember::join(&cluster).leave();
+        let (partitions, own) = (log.partitions(), log.leader());
+        let mut leaders = partitions.iter().map(|partition| partition["leader"].text());
+        let other = leaders.find(|leader| *leader != own).unwrap();
+        cluster.log("__groups").wait_in_sync();
+        cluster.kill(other);
+        advance(5 * SECOND);
+        let commit = || {
+            let member = ClassicMember::join(&cluster);
+            member.commit(0, 5).unwrap();
+            member.leave();
+        };
+        commit();
+        cluster.start(other);
+        advance(15 * SECOND);
+        commit();
+        let offsets = cluster.get(&format!("/v1/groups/{GROUP}"))["offsets"].clone();
+        let counts = Vec::from_iter(offsets.items().iter().map(|it| it["expired_max"].clone()));
+        assert_eq!(counts, [0; 4]);
+    });
+}
