@@ -306,8 +306,8 @@ fn a_partition_that_is_silent_during_the_first_commit_shows_no_loss() {
             cluster.producer().send_values(LOG, partition, ["v"; 5]).unwrap();
             eventually(
                 "the retention",
-                || cluster.offset_at(LOG, partition, -2),
-                |it| *it == Ok(5),
+                || cluster.offset_at(LOG, partition, -2).unwrap(),
+                |it| *it == 5,
             );
         }
         ClassicMember::join(&cluster).leave();
