@@ -125,10 +125,11 @@ pub fn flip(path: &Path, position: u64) {
     file.write_all_at(&[byte[0] ^ 4], position).unwrap();
 }
 
-/// Position of `part` in a file.
-pub fn position_of(path: &Path, part: &[u8]) -> u64 {
+/// All positions of `part` in a file.
+pub fn positions_of(path: &Path, part: &[u8]) -> Vec<u64> {
     let bytes = std::fs::read(path).unwrap();
-    bytes.windows(part.len()).position(|window| window == part).unwrap() as u64
+    let windows = (0..).zip(bytes.windows(part.len()));
+    windows.filter(|(_, window)| *window == part).map(|(position, _)| position).collect()
 }
 
 /// Hash, length and modification time of all files below `dir`.

@@ -1,7 +1,7 @@
 //! `pyralog verify`: reports no damage in an intact directory and all damage in others, and never
 //! changes a file.
 
-use crate::data_files::{TestDataDirectory, fill, fingerprint, flip, node, position_of};
+use crate::data_files::{TestDataDirectory, fill, fingerprint, flip, node, positions_of};
 use crate::process::{assert_fails, run, run_ok};
 use std::path::Path;
 
@@ -47,14 +47,27 @@ fn directories_in_use_and_other_directories_are_rejected() {
 /// Flips one bit of `path`. `verify` must report it there with help.
 #[track_caller]
 fn flipped(data: &TestDataDirectory, path: &Path, position: u64, severity: &str) {
-    flip(path, position);
+    flipped_at(data, path, &[position], severity);
+}
+
+/// Damages the name of the log in a database. redb copies a page to change it, and the free page keeps the old
+/// name. So the name is damaged wherever it occurs.
+#[track_caller]
+fn flipped_name(data: &TestDataDirectory, database: &Path) {
+    flipped_at(data, database, &positions_of(database, b"filled"), "damage");
+}
+
+#[track_caller]
+fn flipped_at(data: &TestDataDirectory, path: &Path, positions: &[u64], severity: &str) {
+    let flip_all = || positions.iter().for_each(|position| flip(path, *position));
+    flip_all();
     let (found, code) = data.verified();
-    let place = format!("{} at byte {position}", path.display());
+    let place = format!("{} at bytes {positions:?}", path.display());
     let finding = found.iter().find(|finding| finding["path"] == path.to_str().unwrap());
     let finding = finding.unwrap_or_else(|| panic!("{place}: {found:#?}"));
     assert_eq!((finding["severity"].as_str(), code), (Some(severity), 1), "{place}: {finding}");
     assert!(finding["advice"].as_str().unwrap().len() > 10, "{place}: {finding}");
-    flip(path, position);
+    flip_all();
 }
 
 #[test]
@@ -73,7 +86,7 @@ fn a_flipped_bit_in_each_kind_of_file_is_found() {
     for (tier, name) in [(&pyramid, "directory.redb"), (&obelisk, "groups.redb")] {
         let database = tier.join(name);
         flipped(&data, &database, 0, "damage");
-        flipped(&data, &database, position_of(&database, b"filled"), "damage");
+        flipped_name(&data, &database);
         flipped(&data, &tier.join("lane"), 20, "repairable");
     }
     flipped(&data, &pyramid.join("clock"), 20, "repairable");
@@ -82,7 +95,7 @@ fn a_flipped_bit_in_each_kind_of_file_is_found() {
     let node = data.path.join("node.toml");
     flipped(&data, &node, 0, "damage");
     // In the boot number, which remains a valid number.
-    flipped(&data, &node, position_of(&node, b"boot = ") + 7, "damage");
+    flipped(&data, &node, positions_of(&node, b"boot = ")[0] + 7, "damage");
     assert_eq!(data.verified(), (vec![], 0), "everything is as it was");
 }
 
@@ -93,7 +106,7 @@ fn the_raft_groups_of_a_pyramid_are_known_and_verified() {
     let groups = data.path.join("pyramid/groups.redb");
     std::fs::copy(data.path.join("obelisk/groups.redb"), &groups).unwrap();
     assert_eq!(data.verified(), (vec![], 0));
-    flipped(&data, &groups, position_of(&groups, b"filled"), "damage");
+    flipped_name(&data, &groups);
     let restored = data.path.join("pyramid/restored");
     std::fs::write(&restored, b"not what a node writes").unwrap();
     flipped(&data, &restored, 0, "repairable");
@@ -103,7 +116,7 @@ fn the_raft_groups_of_a_pyramid_are_known_and_verified() {
 fn a_flipped_bit_in_the_write_ahead_log_is_found() {
     let data = TestDataDirectory::killed();
     let wal = data.path.join("pyramid/wal/00000000.wal");
-    let position = position_of(&wal, b"PYRAROND");
+    let position = positions_of(&wal, b"PYRAROND")[0];
     // The first commit group that the next start needs.
     flipped(&data, &wal, position + 64 + 30, "damage");
     assert_eq!(data.verified(), (vec![], 0));
