@@ -79,6 +79,9 @@ impl Default for LogSettings {
 /// Why a setting was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SettingError {
+    /// Only the cluster itself sets this key.
+    #[error("the setting '{0}' is read-only; the cluster sets it")]
+    ReadOnly(String),
     /// The key is unknown.
     #[error("unknown setting '{key}'; known settings are {known}")]
     UnknownKey {
@@ -159,7 +162,7 @@ impl LogSettings {
     /// Parses and sets one setting, and remembers that it was given.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), SettingError> {
         if is_reserved(key) {
-            return Err(SettingError::UnknownKey { key: key.to_owned(), known: known_keys() });
+            return Err(SettingError::ReadOnly(key.to_owned()));
         }
         let value = ignored::shorten(key, value.trim());
         self.set_field(key, value)?;
@@ -333,7 +336,7 @@ impl LogSettings {
     /// Resets one setting to its value in `defaults`.
     ///
     /// # Errors
-    /// `UnknownKey`.
+    /// `UnknownKey` or `ReadOnly`.
     pub fn reset(&mut self, key: &str, defaults: &LogSettings) -> Result<(), SettingError> {
         match defaults.rows().into_iter().find(|row| row.key == key) {
             // The row cannot express that there is no setting.
@@ -341,7 +344,8 @@ impl LogSettings {
                 self.min_in_sync_replicas = defaults.min_in_sync_replicas;
             }
             Some(row) => self.set_field(key, &row.value)?,
-            None if LogSettings::is_key(key) && !is_reserved(key) => {}
+            None if is_reserved(key) => return Err(SettingError::ReadOnly(key.to_owned())),
+            None if LogSettings::is_key(key) => {}
             None => {
                 return Err(SettingError::UnknownKey { key: key.to_owned(), known: known_keys() });
             }

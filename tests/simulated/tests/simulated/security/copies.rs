@@ -85,6 +85,7 @@ fn a_dead_letter_of_a_queue_keeps_the_rules_of_its_log() {
         let removal = json!({ "unset": ["pyralog.sources"] });
         let refusal = intern.request("PATCH", "/v1/logs/failed", removal);
         assert_eq!(refusal.error_code(), Some("setting-invalid"));
+        assert_contains(refusal.error().unwrap(), "'pyralog.sources' is read-only");
         let failed = AlterConfigsResource::default()
             .with_resource_type(TOPIC)
             .with_resource_name("failed".into());
