@@ -174,6 +174,14 @@ mod tests {
         );
     }
 
+    /// Without the feature `float_roundtrip`, serde_json changes the last digit of this number.
+    #[test]
+    fn json_keeps_every_digit_of_a_float() {
+        let number = 51.248_178_375_505_404_f64;
+        let copy = Envelope::encode(BodyFormat::Json, &number).unwrap().decode::<f64>();
+        assert_eq!(copy.unwrap().to_bits(), number.to_bits());
+    }
+
     #[test]
     fn a_body_of_another_type_is_refused_with_the_cause() {
         let pair = Envelope::encode(BodyFormat::Postcard, &(1_u8, 2_u8)).unwrap();
