@@ -94,7 +94,7 @@ impl CoordinatorSlot {
 }
 
 pub(crate) fn unavailable() -> GroupError {
-    GroupError::Unavailable(ApiError::unavailable("the group coordinator"))
+    GroupError::Unavailable(crate::no_coordinator())
 }
 
 pub(crate) fn overloaded() -> GroupError {

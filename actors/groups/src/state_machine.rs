@@ -62,7 +62,8 @@ pub struct GroupCoordinator {
     waiting_fetches: VecDeque<(WriteId, CallerId, FetchOffsets)>,
     context: CoordinatorContext,
     timers_fired: u64,
-    counts_paused_until: MonotonicTime,
+    /// By the name of a log.
+    counts_paused_until: BTreeMap<String, MonotonicTime>,
 }
 
 impl GroupCoordinator {
@@ -130,14 +131,14 @@ impl GroupCoordinator {
         match request {
             GroupRequest::ReserveName(name) => self.reserve_name(caller, &name),
             GroupRequest::ReleaseName(name) => self.release_name(caller, &name),
-            GroupRequest::CountExpired(group, starts, silent, logs) => {
+            GroupRequest::CountExpired { group, starts, silent, logs } => {
                 self.store_losses(&group, &starts, |_, _| true);
                 self.note_unchecked(&group, &silent);
                 let uncounted = self.uncounted_partitions(&group, &logs);
                 self.context.respond(caller, Ok(GroupResponse::Partitions(uncounted)));
             }
-            GroupRequest::BeginCounts(group, starts, is_partial) => {
-                self.begin_counts(&group, &starts, is_partial);
+            GroupRequest::BeginCounts { group, starts, silent } => {
+                self.begin_counts(&group, &starts, silent);
                 self.context.respond(caller, Ok(GroupResponse::Done));
             }
             GroupRequest::ListPartitions => {

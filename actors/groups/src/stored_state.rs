@@ -9,7 +9,6 @@ use crate::record::{
     GroupRecord, GroupRecordError, StoredConsumer, StoredConsumerGroup, StoredGeneration,
     StoredMember, StoredOffset,
 };
-use pyralog_model::LogNumber;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use thiserror::Error;
@@ -62,6 +61,10 @@ impl StoredGroup {
         self.offsets.range(partitions_of(topic)).next().is_some()
     }
 
+    fn has_had_members(&self) -> bool {
+        self.generation.is_some() || self.consumer_group.is_some()
+    }
+
     /// Follows a changed offset of this partition. Returns the number of removed counts, which are all of its log.
     fn remove_outdated_counts(
         &mut self,
@@ -73,15 +76,21 @@ impl StoredGroup {
             |it: &ExpiredOffsets| new.and_then(|new| new.log).is_some_and(|log| log.0 > it.log);
         let is_needless =
             |it: &ExpiredOffsets| previous.is_none() && it.count == 0 && it.unchecked.is_none();
+        // The offset of a deleted log is removed later than the count of its successor begins.
+        let is_deleted = |it: &ExpiredOffsets| {
+            new.is_none() && previous.and_then(|old| old.log).is_none_or(|log| log.0 >= it.log)
+        };
         if self
             .expired
             .get(partition)
-            .is_some_and(|it| new.is_none() || is_older(it) || is_needless(it))
+            .is_some_and(|it| is_deleted(it) || is_older(it) || is_needless(it))
         {
             self.expired.remove(partition);
         }
         if new.is_none() && !self.has_offset_in(&partition.topic) {
-            self.expired.extract_if(partitions_of(&partition.topic), |_, _| true).for_each(drop);
+            let has_had_members = self.has_had_members();
+            let ends = |_: &_, it: &mut ExpiredOffsets| !has_had_members || is_deleted(it);
+            self.expired.extract_if(partitions_of(&partition.topic), ends).for_each(drop);
         }
         before - self.expired.len()
     }
@@ -163,13 +172,9 @@ impl StoredState {
                 self.remove_if_empty(group);
             }
             GroupRecord::Expired { group, partition, value } => {
-                // The first offset of a log is pending during a transaction.
-                let is_new_count = |entry: &StoredGroup| {
-                    *value == ExpiredOffsets::from_start(LogNumber(value.log), value.end)
-                        && (entry.generation.is_some() || entry.consumer_group.is_some())
-                };
+                // The first offset of a log is pending during a transaction, which can also abort.
                 if let Some(entry) = self.groups.get_mut(group)
-                    && (entry.has_offset_in(&partition.topic) || is_new_count(entry))
+                    && (entry.has_offset_in(&partition.topic) || entry.has_had_members())
                     && entry.expired.insert(partition.clone(), *value).is_none()
                 {
                     self.bytes += offset_bytes(partition, "");

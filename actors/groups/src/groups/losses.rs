@@ -42,7 +42,8 @@ impl Groups {
             }
         }
         // If the coordinator is not available, the commit fails too.
-        let request = GroupRequest::CountExpired(commit.group.clone(), starts, silent, logs);
+        let request =
+            GroupRequest::CountExpired { group: commit.group.clone(), starts, silent, logs };
         let Ok(GroupResponse::Partitions(mut uncounted)) = self.call(&commit.group, request).await
         else {
             return BTreeSet::new();
@@ -60,9 +61,9 @@ impl Groups {
         }
         let lookup = timeout(LOOKUP_TIMEOUT, self.logs().log_starts(partitions.clone()));
         let starts = lookup.await.unwrap_or_default();
-        let is_partial = starts.len() < partitions.len();
-        let _ =
-            self.call(group, GroupRequest::BeginCounts(group.to_owned(), starts, is_partial)).await;
+        let silent = partitions.into_iter().filter(|it| !starts.contains_key(it)).collect();
+        let request = GroupRequest::BeginCounts { group: group.to_owned(), starts, silent };
+        let _ = self.call(group, request).await;
     }
 
     /// The idle groups that nearly full coordinators have deleted since the start of this node.

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 /// How long the status mentions a loss of a group that has gone on.
 pub(crate) const LOSS_WARNING_TIME: Duration = Duration::from_hours(24);
-/// No count begins for this time after a partition has given no start, because each attempt can delay a commit.
+/// No count begins in a log for this time after one of its partitions has given no start, because each attempt can delay a commit.
 const COUNTS_PAUSE: Duration = Duration::from_secs(10);
 
 impl GroupCoordinator {
@@ -116,12 +116,14 @@ impl GroupCoordinator {
     ) -> BTreeSet<TopicPartition> {
         let mut missing = BTreeSet::new();
         // The counts must leave room for offsets.
-        if self.stored.bytes() > self.context.settings.limits.state_bytes_max / 2
-            || self.context.now.monotonic < self.counts_paused_until
-        {
+        if self.stored.bytes() > self.context.settings.limits.state_bytes_max / 2 {
             return missing;
         }
+        let now = self.context.now.monotonic;
         for (topic, &(log, partitions)) in logs {
+            if self.counts_paused_until.get(topic).is_some_and(|until| now < *until) {
+                continue;
+            }
             let mut is_missing = vec![true; partitions as usize];
             if let Some(group) = self.stored.group(name) {
                 let committed = group.offsets.range(partitions_of(topic));
@@ -140,10 +142,16 @@ impl GroupCoordinator {
     }
 
     /// Counts the losses of partitions without a committed offset from these starts on. A restored log keeps its counts.
-    pub(super) fn begin_counts(&mut self, name: &str, starts: &LogStarts, is_partial: bool) {
-        if is_partial {
-            self.counts_paused_until = self.context.now.monotonic + COUNTS_PAUSE;
-        }
+    pub(super) fn begin_counts(
+        &mut self,
+        name: &str,
+        starts: &LogStarts,
+        silent: BTreeSet<TopicPartition>,
+    ) {
+        let now = self.context.now.monotonic;
+        self.counts_paused_until.retain(|_, until| now < *until);
+        self.counts_paused_until
+            .extend(silent.into_iter().map(|it| (it.topic, now + COUNTS_PAUSE)));
         let Some(group) = self.stored.group(name) else { return };
         let records = Vec::from_iter(starts.iter().map(|(partition, start)| {
             let known =

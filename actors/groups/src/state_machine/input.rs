@@ -74,12 +74,26 @@ pub enum GroupRequest {
     ReserveName(String),
     /// The response is `Done`, or `NotFound` if the name was not reserved.
     ReleaseName(String),
-    /// Stores how many offsets before these starts a group has not read, and which partitions gave no start.
-    /// The response comes at once: the `Partitions` of the last logs whose losses are not counted yet.
-    CountExpired(String, LogStarts, BTreeSet<TopicPartition>, LogSizes),
-    /// Counts the losses of such partitions from these starts on. The flag says that some gave none.
-    /// The response is `Done`, at once.
-    BeginCounts(String, LogStarts, bool),
+    /// Stores how many removed offsets a group has not read. The response is `Partitions`, at once.
+    CountExpired {
+        /// The group.
+        group: String,
+        /// The offsets before these starts are removed.
+        starts: LogStarts,
+        /// The partitions that gave no start.
+        silent: BTreeSet<TopicPartition>,
+        /// The response has the partitions of these logs whose losses are not counted yet.
+        logs: LogSizes,
+    },
+    /// Begins to count the losses of such partitions. The response is `Done`, at once.
+    BeginCounts {
+        /// The group.
+        group: String,
+        /// The counts begin at these starts.
+        starts: LogStarts,
+        /// The partitions that gave no start.
+        silent: BTreeSet<TopicPartition>,
+    },
     /// The response is `Partitions`.
     ListPartitions,
     /// The response is `Losses`.
@@ -97,8 +111,8 @@ impl GroupRequest {
             GroupRequest::Join(_)
                 | GroupRequest::Commit(_)
                 | GroupRequest::CopyOffsets(_)
-                | GroupRequest::CountExpired(..)
-                | GroupRequest::BeginCounts(..)
+                | GroupRequest::CountExpired { .. }
+                | GroupRequest::BeginCounts { .. }
                 | GroupRequest::CommitInTransaction { .. }
                 | GroupRequest::Transaction(TransactionRequest::Producer(_))
                 | GroupRequest::Delete(_)

@@ -53,7 +53,7 @@ impl GroupCoordinator {
         }
         let transactions = TransactionCoordinator::default();
         let waiting_fetches = VecDeque::new();
-        let (timers_fired, counts_paused_until) = (0, context.now.monotonic);
+        let (timers_fired, counts_paused_until) = (0, BTreeMap::new());
         GroupCoordinator {
             groups,
             transactions,

@@ -232,6 +232,19 @@ impl Producer {
         partition: i32,
         offset: i64,
     ) -> Result<(), ErrorNumber> {
+        self.send_offset_of(("", -1), group, log, partition, offset)
+    }
+
+    /// Adds the offset of a member with this id and generation.
+    #[track_caller]
+    pub fn send_offset_of(
+        &mut self,
+        (member, generation): (&str, i32),
+        group: &str,
+        log: &str,
+        partition: i32,
+        offset: i64,
+    ) -> Result<(), ErrorNumber> {
         let add = AddOffsetsToTxnRequest::default()
             .with_transactional_id(self.transactional_id())
             .with_producer_id(self.id.into())
@@ -246,6 +259,8 @@ impl Producer {
             .with_producer_id(self.id.into())
             .with_producer_epoch(self.epoch)
             .with_group_id(text(group).into())
+            .with_member_id(text(member))
+            .with_generation_id_or_member_epoch(generation)
             .with_topics(vec![
                 TxnOffsetCommitRequestTopic::default()
                     .with_name(topic(log))

@@ -53,6 +53,17 @@ pub fn commit(
     partition: i32,
     offset: i64,
 ) -> Result<(), ErrorNumber> {
+    commit_in(cluster, (member, epoch), LOG, partition, offset)
+}
+
+#[track_caller]
+fn commit_in(
+    cluster: &Cluster,
+    (member, epoch): (&StrBytes, i32),
+    log: &str,
+    partition: i32,
+    offset: i64,
+) -> Result<(), ErrorNumber> {
     let position = OffsetCommitRequestPartition::default()
         .with_partition_index(partition)
         .with_committed_offset(offset);
@@ -62,7 +73,7 @@ pub fn commit(
         .with_generation_id_or_member_epoch(epoch)
         .with_topics(vec![
             OffsetCommitRequestTopic::default()
-                .with_name(topic(LOG))
+                .with_name(topic(log))
                 .with_partitions(vec![position]),
         ]);
     ask_group(cluster, 9, &request, |response| response.topics[0].partitions[0].error_code)
@@ -275,7 +286,8 @@ fn losses_count_in_a_partition_for_which_a_member_has_not_committed_yet() {
 #[test]
 fn losses_count_without_a_commit_in_a_log_that_was_created_again() {
     simulate(|| {
-        let cluster = Cluster::plan().bucket(&Bucket::start()).start();
+        let plan = Cluster::plan().bucket(&Bucket::start()).set("tier_delete_delay", "20s");
+        let cluster = plan.start();
         let create = |partition| {
             let settings = [("retention.ms", "3600000")];
             cluster.log(LOG).create_with(&settings, json!({ "partitions": PARTITIONS }));
@@ -293,6 +305,51 @@ fn losses_count_without_a_commit_in_a_log_that_was_created_again() {
         let counts = || cluster.sql("SELECT expired_max FROM sys.group_offsets ORDER BY partition");
         eventually("the losses", counts, |counts| *counts == ["10", "0", "10"]);
         assert_has(cluster.run(&["status"]), "may have lost unread records, at most 20;");
+
+        note("a later change of the directory removes the offset of the deleted log");
+        advance(60 * SECOND);
+        cluster.log("later").create(&[]);
+        advance(5 * SECOND);
+        assert_has(cluster.run(&["status"]), "may have lost unread records, at most 20;");
+    });
+}
+
+#[test]
+fn losses_count_after_the_first_commit_was_aborted() {
+    simulate(|| {
+        let cluster = start_with_log(Cluster::plan());
+        cluster.log(LOG).alter(&[("retention.ms", "3600000")]);
+        let (member, mut producer) =
+            (ClassicMember::join(&cluster), cluster.transactional_producer("copier"));
+        producer.send_offset_of((&member.id, member.generation), GROUP, LOG, 1, 0).unwrap();
+        producer.abort().unwrap();
+        cluster.producer().send_values(LOG, 0, ["v"; 10]).unwrap();
+        cluster.delete_records(LOG, 0, 10).unwrap();
+        member.commit(0, 10).unwrap();
+        assert_has(cluster.run(&["group", "describe", GROUP]), "expired at most 10\n");
+    });
+}
+
+#[test]
+fn a_silent_partition_does_not_stop_the_counts_of_another_log() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        let retention = [("retention.ms", "3600000")];
+        cluster.log(LOG).create_with(&retention, json!({ "partitions": PARTITIONS }));
+        let layout = json!({ "partitions": 3, "replication_factor": 1 });
+        let single = cluster.log("single").create_with(&retention, layout);
+        ClassicMember::join(&cluster).leave();
+        cluster.log("__groups").wait_in_sync();
+        cluster.kill(&single.leader_of(1));
+        advance(5 * SECOND);
+        let member = ClassicMember::join(&cluster);
+        for log in ["single", LOG] {
+            commit_in(&cluster, (&member.id, member.generation), log, 0, 0).unwrap();
+        }
+        cluster.producer().send_values(LOG, 1, ["v"; 5]).unwrap();
+        cluster.delete_records(LOG, 1, 5).unwrap();
+        let counts = || cluster.get(&format!("/v1/groups/{GROUP}"))["offsets"].clone();
+        assert!(counts().items().iter().any(|it| it["expired_max"] == 5), "{}", counts());
     });
 }
 
