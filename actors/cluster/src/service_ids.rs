@@ -82,6 +82,12 @@ pub enum CallServiceId {
     GroupLosses = 39,
     /// The ends of only copies after a crash that a coordinator of groups may lack: `pyralog_groups`.
     CrashEnds = 45,
+    /// Waits for a change in a Pyramid's copy of the directory: `pyralog_pharaoh`.
+    LaterDirectory = 46,
+    /// A snapshot of that copy: `pyralog_pharaoh`.
+    DirectorySnapshot = 47,
+    /// A request of a node that reaches no Obelisk: `pyralog_pharaoh`.
+    ObeliskRelay = 48,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

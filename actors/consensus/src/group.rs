@@ -238,7 +238,9 @@ impl RaftGroup {
     /// it has heard from no leader. A request that waits for the disk counts as heard, but not for long.
     pub fn is_isolated(&self, silence: Duration) -> bool {
         let Some(replica) = self.replica() else { return true };
-        let signals = replica.signals();
+        // A shorter silence can lie between two heartbeats.
+        let (signals, silence) =
+            (replica.signals(), silence.max(replica.network.timing.election_timeout));
         match self.0.state.borrow().role {
             RaftRole::Leader => signals.has_lost_quorum(),
             _ => {

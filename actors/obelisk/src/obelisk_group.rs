@@ -89,21 +89,32 @@ impl ObeliskGroup {
         state.role == RaftRole::Leader && state.ready
     }
 
-    /// Returns an error when this Obelisk has had no leader for a second, or has failed for that long.
+    /// Returns an error when this Obelisk cannot tell any more whether its directory is current.
     pub(crate) async fn wait_until_isolated(&self) -> ApiError {
-        let mut states = self.raft.watch();
-        // A replica that fails again and again knows a leader in each of its short runs.
-        let is_isolated = |state: &RaftGroupState| {
-            state.quorum_lost || state.leader.is_none() || self.raft.failure().is_some()
-        };
-        while states.wait_for(is_isolated).await.is_ok() {
-            let reconnected = states.wait_for(|state| !is_isolated(state));
-            if tokio::time::timeout(ISOLATION_TIMEOUT, reconnected).await.is_err() {
-                let message = "this Obelisk has no leader; ask another one";
-                return ApiError::new(ErrorCode::Elsewhere, message);
+        loop {
+            if let Err(error) = self.check_connected().await {
+                return error;
             }
+            tokio::time::sleep(ISOLATION_TIMEOUT).await;
         }
-        ApiError::unavailable("the Obelisks' group")
+    }
+
+    /// Fails if this Obelisk has no leader or has failed, and an election does not end that soon.
+    pub(crate) async fn check_connected(&self) -> Result<(), ApiError> {
+        let is_connected = || {
+            // A follower that is cut off keeps its last leader. A replica that fails again and again knows one in
+            // each of its short runs.
+            let state = self.raft.state();
+            state.leader.is_some()
+                && !state.quorum_lost
+                && !self.raft.is_isolated(ISOLATION_TIMEOUT)
+                && self.raft.failure().is_none()
+        };
+        let mut states = self.raft.watch();
+        let connected = async { while !is_connected() && states.changed().await.is_ok() {} };
+        let _ = tokio::time::timeout(ISOLATION_TIMEOUT / 2, connected).await;
+        let message = "this Obelisk has no leader; ask another one";
+        is_connected().then_some(()).ok_or_else(|| ApiError::new(ErrorCode::Elsewhere, message))
     }
 
     /// Changes the directory. The change is durable and published when this returns.

@@ -294,7 +294,10 @@ impl ObeliskShared {
     async fn fetch_changes(&self, after: u64, wait_ms: u32) -> ObeliskResult {
         self.confirm_if_behind(after).await?;
         let hub = self.group.state().hub();
-        if hub.directory().last_index() == after && wait_ms > 0 {
+        let has_no_changes = hub.directory().last_index() == after;
+        if has_no_changes && wait_ms == 0 {
+            self.group.check_connected().await?;
+        } else if has_no_changes {
             let Ok(_permit) = self.follower_permits.try_acquire() else {
                 return Err(overloaded("nodes wait for changes", self.limits.followers_max));
             };

@@ -1,5 +1,6 @@
 //! This node's durable copy of the cluster's directory. The node serves from it at once after a
-//! start, with or without an Obelisk, and updates it from an Obelisk when one answers.
+//! start, with or without an Obelisk, and updates it from an Obelisk when one answers. Otherwise it takes the
+//! snapshots that `peer_directory` fetches from other Pyramids.
 //!
 //! ```text
 //!   fetch changes ─┬─ commands ─────▶ store, apply, publish ─▶ fetch changes, wait for the next
@@ -14,10 +15,11 @@
 //! contains.
 
 use crate::directory_hub::{DirectoryCopyState, DirectoryHub};
+use crate::peer_directory::PeerSnapshot;
 use crate::pharaoh::{CALL_TIMEOUT, Pharaoh};
-use crate::protocol::{ObeliskRequest, ObeliskResponse};
+use crate::protocol::{ObeliskRequest, ObeliskResponse, ObeliskResult};
 use pyralog_behaviour::{ChildSpec, Vitals};
-use pyralog_directory::{Directory, DirectoryCommand, HistoryMatch};
+use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel, HistoryMatch};
 use pyralog_disk::{CommandLogError, CommandLogWriter, HealthLatch, LoadedCommands};
 use pyralog_env::Disk;
 use pyralog_model::{ApiError, ErrorCode};
@@ -25,6 +27,7 @@ use ractor::ActorProcessingErr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::mpsc;
 
 /// How long an Obelisk may wait for a change before it answers.
 const LONG_POLL_MS: u32 = 20_000;
@@ -36,7 +39,7 @@ const DIVERGED_INTERVAL: Duration = Duration::from_secs(5);
 /// How soon a write is tried again after the disk was full.
 const DISK_FULL_INTERVAL: Duration = Duration::from_millis(500);
 /// The largest snapshot that is accepted.
-const SNAPSHOT_BYTES_MAX: u64 = 256 * 1024 * 1024;
+pub(crate) const SNAPSHOT_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// How many commands the log keeps before a snapshot replaces them.
 const SNAPSHOT_INTERVAL: u64 = 512;
 
@@ -124,35 +127,89 @@ struct DirectoryFollower {
 
 impl DirectoryFollower {
     /// Returns only if the database fails.
-    async fn run(mut self) -> Result<(), ActorProcessingErr> {
+    async fn run(self) -> Result<(), ActorProcessingErr> {
+        let (sender, snapshots) = mpsc::channel(1);
+        tokio::select! {
+            never = self.pharaoh.clone().follow_neighbours(sender) => match never {},
+            result = self.follow(snapshots) => result,
+        }
+    }
+
+    async fn follow(
+        mut self,
+        mut of_neighbours: mpsc::Receiver<PeerSnapshot>,
+    ) -> Result<(), ActorProcessingErr> {
         // After a start and after an error the Obelisk answers at once, to show that it is there.
-        let mut wait_ms = 0;
+        let (mut pause, mut wait_ms) = (None, 0);
         loop {
             self.vitals.handled();
-            match self.update(wait_ms).await {
-                Ok(()) => (wait_ms, self.backoff) = (LONG_POLL_MS, BACKOFF_MIN),
-                Err(error) => {
-                    wait_ms = 0;
-                    tokio::time::sleep(self.on_error(error)?).await;
+            let result = tokio::select! {
+                response = self.fetch_changes(pause, wait_ms) => self.update(response).await,
+                Some(snapshot) = of_neighbours.recv() => {
+                    let Err(error) = self.take_from_neighbour(snapshot).await else {
+                        (pause, wait_ms) = (None, 0);
+                        continue;
+                    };
+                    Err(error)
                 }
+            };
+            match result {
+                Ok(()) => (pause, wait_ms, self.backoff) = (None, LONG_POLL_MS, BACKOFF_MIN),
+                Err(error) => (pause, wait_ms) = (Some(self.on_error(error)?), 0),
             }
         }
     }
 
-    /// Fetches the next changes and stores them.
-    async fn update(&mut self, wait_ms: u32) -> Result<(), SyncError> {
+    fn fetch_changes(
+        &self,
+        pause: Option<Duration>,
+        wait_ms: u32,
+    ) -> impl Future<Output = ObeliskResult> + use<> {
         let request = ObeliskRequest::FetchChanges { after: self.copy.index(), wait_ms };
         let timeout = CALL_TIMEOUT + Duration::from_millis(u64::from(wait_ms));
-        match self.pharaoh.call(request, timeout).await? {
-            ObeliskResponse::Commands(commands) if commands.is_empty() => {
-                self.copy.hub.set_state(DirectoryCopyState::Following);
+        let pharaoh = self.pharaoh.clone();
+        async move {
+            if let Some(pause) = pause {
+                tokio::time::sleep(pause).await;
+            }
+            pharaoh.call(request, timeout).await
+        }
+    }
+
+    /// Stores the changes that an Obelisk has sent.
+    async fn update(&mut self, response: ObeliskResult) -> Result<(), SyncError> {
+        match response? {
+            ObeliskResponse::Commands(commands) if commands.is_empty() => {}
+            ObeliskResponse::Commands(commands) => self.copy.append(commands).await?,
+            ObeliskResponse::SnapshotAvailable { index, bytes } => {
+                return self.fetch_snapshot(index, bytes).await;
+            }
+            other => return Err(Pharaoh::unexpected(&other).into()),
+        }
+        self.copy.hub.set_state(DirectoryCopyState::Following);
+        Ok(())
+    }
+
+    /// Only an Obelisk can tell that the copy is current, or that it has diverged.
+    async fn take_from_neighbour(&mut self, snapshot: PeerSnapshot) -> Result<(), SyncError> {
+        let PeerSnapshot { index, bytes, .. } = snapshot;
+        if index <= self.copy.index() {
+            return Ok(());
+        }
+        if matches!(
+            self.copy.hub.state(),
+            DirectoryCopyState::Stored | DirectoryCopyState::Following
+        ) {
+            let cause = "no Obelisk has sent the last changes".to_owned();
+            self.copy.hub.set_state(DirectoryCopyState::Waiting(cause));
+        }
+        match self.copy.install_snapshot(index, bytes).await {
+            Ok(()) => {
+                tracing::info!(index, "another Pyramid has sent changes of the directory");
                 Ok(())
             }
-            ObeliskResponse::Commands(commands) => self.copy.append(commands).await,
-            ObeliskResponse::SnapshotAvailable { index, bytes } => {
-                self.fetch_snapshot(index, bytes).await
-            }
-            other => Err(Pharaoh::unexpected(&other).into()),
+            Err(SyncError::Diverged(_)) => Ok(()),
+            Err(error) => Err(error),
         }
     }
 
@@ -179,7 +236,9 @@ impl DirectoryFollower {
             snapshot.extend_from_slice(&chunk);
             self.backoff = BACKOFF_MIN;
         }
-        self.copy.install_snapshot(index, snapshot).await
+        self.copy.install_snapshot(index, snapshot).await?;
+        self.copy.hub.set_state(DirectoryCopyState::Following);
+        Ok(())
     }
 
     /// Reports the error and returns the time until the next update. After a full disk the copy
@@ -216,30 +275,23 @@ impl DirectoryFollower {
 }
 
 impl Pharaoh {
-    /// Waits until this node's copy has the changes that an Obelisk has now. A copy that follows an
-    /// Obelisk can still be behind, for example while its disk hangs.
-    ///
-    /// # Errors
-    /// `obelisk-away`; `timeout` if the copy stays behind.
-    pub async fn wait_for_current_directory(&self, timeout: Duration) -> Result<(), ApiError> {
-        let after = self.hub().directory().last_index();
-        let request = ObeliskRequest::FetchChanges { after, wait_ms: 0 };
-        let index = match self.call(request, timeout).await? {
-            ObeliskResponse::Commands(commands) => after + commands.len() as u64,
-            ObeliskResponse::SnapshotAvailable { index, .. } => index,
-            other => return Err(Pharaoh::unexpected(&other)),
-        };
-        self.hub().wait_for_index(index, timeout).await.map(drop)
-    }
-
-    /// Like `wait_for_current_directory`, but only a majority of the Obelisks can answer. A single one may have
-    /// missed changes. All nodes must support feature level 8.
+    /// Waits until this node's copy has all changes that were committed before this call. A copy that follows an
+    /// Obelisk can still be behind, for example while its disk hangs, or if that Obelisk is cut off from the others.
     ///
     /// # Errors
     /// `obelisk-away`; `unavailable` if the copy stays behind.
-    pub async fn wait_for_confirmed_directory(&self, timeout: Duration) -> Result<(), ApiError> {
-        let index = match self.call(ObeliskRequest::ConfirmIndex, timeout).await? {
-            ObeliskResponse::Index(index) => index,
+    pub async fn wait_for_current_directory(&self, timeout: Duration) -> Result<(), ApiError> {
+        let directory = self.hub().directory();
+        let after = directory.last_index();
+        let request = match directory.supported_level() >= FeatureLevel::CONFIRMED_INDEX {
+            true => ObeliskRequest::ConfirmIndex,
+            false => ObeliskRequest::FetchChanges { after, wait_ms: 0 },
+        };
+        let index = match self.call(request, timeout).await? {
+            ObeliskResponse::Commands(commands) => after + commands.len() as u64,
+            ObeliskResponse::Index(index) | ObeliskResponse::SnapshotAvailable { index, .. } => {
+                index
+            }
             other => return Err(Pharaoh::unexpected(&other)),
         };
         let message = "this node's copy of the directory is behind; try again";
@@ -345,6 +397,5 @@ impl StoredDirectory {
     fn publish(&mut self, next: Directory) {
         self.directory = Arc::new(next);
         self.hub.publish(Arc::clone(&self.directory));
-        self.hub.set_state(DirectoryCopyState::Following);
     }
 }

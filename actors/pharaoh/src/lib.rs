@@ -55,10 +55,12 @@ mod membership;
 mod node_links;
 mod operations;
 mod pharaoh;
+mod relay;
 
 mod directory_copy;
 mod directory_hub;
 mod directory_version;
+mod peer_directory;
 
 mod allocator;
 mod issuance;

@@ -3,6 +3,7 @@
 //! Each Pyramid keeps a link to every other Pyramid that the directory lists. The links to the
 //! Obelisks exist anyway, because every node calls them.
 
+use crate::peer_directory::offer_directory;
 use crate::pharaoh::Pharaoh;
 use crate::reachability::{SAMPLE_INTERVAL, offer_linked_stores};
 use pyralog_behaviour::{ChildSpec, Vitals};
@@ -40,7 +41,10 @@ impl Pharaoh {
     /// From now on the client knows which nodes are up. On a Pyramid, `pharaoh_child` then keeps
     /// links to the other Pyramids. Only the first call has an effect.
     pub fn use_links(&self, links: Links) {
-        offer_linked_stores(self.shared().links.get_or_init(|| links));
+        let links = self.shared().links.get_or_init(|| links);
+        offer_linked_stores(links);
+        offer_directory(links, self.hub());
+        self.offer_relay(links);
     }
 
     /// All nodes of the directory, and whether they are up.
@@ -79,6 +83,19 @@ impl Pharaoh {
         let node = directory.node(node).filter(|node| node.roles.pyramid)?;
         let is_other = node.store != links.identity().get().store;
         node.link().filter(|_| is_other).map(|endpoint| links.dial(endpoint))
+    }
+
+    /// The next two Pyramids after this one that are up, in a ring of their numbers.
+    pub(crate) fn neighbours(&self) -> Vec<NodeNumber> {
+        let Some(links) = self.shared().links.get() else { return Vec::new() };
+        let (directory, own) = (self.hub().directory(), links.identity().get().store);
+        let mut ring = Vec::from_iter(directory.pyramids());
+        let Some(place) = ring.iter().position(|node| node.store == own) else { return Vec::new() };
+        ring.rotate_left(place);
+        let is_up = |node: &NodeNumber| {
+            self.pyramid_link(*node).is_some_and(|it| matches!(it.state(), PeerState::Up { .. }))
+        };
+        ring.into_iter().map(|node| node.number).filter(is_up).take(2).collect()
     }
 
     /// Waits until this node has tried to connect to each other Pyramid, so that `node_states` says

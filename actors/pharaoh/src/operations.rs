@@ -333,7 +333,8 @@ impl Pharaoh {
     /// # Errors
     /// `obelisk-away`.
     pub async fn new_producer_id(&self) -> Result<ProducerId, ApiError> {
-        match self.call(ObeliskRequest::NewProducerId, CALL_TIMEOUT).await? {
+        // A Kafka client keeps asking the same node for its id.
+        match self.call_or_relay(ObeliskRequest::NewProducerId, CALL_TIMEOUT).await? {
             ObeliskResponse::ProducerId(id) => Ok(id),
             other => Err(Pharaoh::unexpected(&other)),
         }

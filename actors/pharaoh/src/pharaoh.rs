@@ -178,7 +178,7 @@ impl Pharaoh {
 
     /// Adds the version of this node's copy of the directory, so that an Obelisk with another
     /// directory refuses the request.
-    async fn with_directory_version(
+    pub(crate) async fn with_directory_version(
         &self,
         request: ObeliskRequest,
         timeout: Duration,

@@ -102,10 +102,12 @@ pub(crate) enum AttemptResult {
 }
 
 /// Whether the caller must know that the request may have been executed. That does not matter
-/// for lanes: a lane is leased again, and the unused lease runs out.
+/// for lanes: a lane is leased again, and the unused lease runs out. `ConfirmIndex` changes nothing.
 pub(crate) fn may_leave_doubt(request: &ObeliskRequest) -> bool {
     match request {
-        ObeliskRequest::LeaseLane { .. } | ObeliskRequest::ReleaseLane { .. } => false,
+        ObeliskRequest::LeaseLane { .. }
+        | ObeliskRequest::ReleaseLane { .. }
+        | ObeliskRequest::ConfirmIndex => false,
         ObeliskRequest::WithDirectoryVersion { request, .. } => may_leave_doubt(request),
         _ => true,
     }

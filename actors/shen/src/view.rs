@@ -180,9 +180,9 @@ impl ClusterView {
     /// Waits until this node's copy of the directory has every change that was made before the call.
     ///
     /// # Errors
-    /// No Obelisk answers in time.
+    /// No majority of the Obelisks answers in time.
     pub async fn wait_for_current_directory(&self, timeout: Duration) -> Result<(), ApiError> {
-        self.pharaoh.wait_for_current_directory(timeout).await.map(drop)
+        self.pharaoh.wait_for_current_directory(timeout).await
     }
 }
 

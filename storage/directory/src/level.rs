@@ -98,6 +98,10 @@ impl FeatureLevel {
     pub const LOG_MARKS: FeatureLevel = FeatureLevel(8);
     /// Nodes that support this level find the batches of an idempotency key. The level need not be raised.
     pub const KEY_SESSIONS: FeatureLevel = FeatureLevel(8);
+    /// Obelisks that support this level confirm the last index of the directory. The level need not be raised.
+    pub const CONFIRMED_INDEX: FeatureLevel = FeatureLevel(8);
+    /// Pyramids that support this level pass the directory on to each other. The level need not be raised.
+    pub const RELAYS: FeatureLevel = FeatureLevel(8);
     /// The level that lets a running mirror accept the ids of other schemas.
     pub const OTHER_SCHEMAS: FeatureLevel = FeatureLevel(8);
     /// The key under which a node advertises its level, beside its addresses.

@@ -24,7 +24,7 @@ use pyralog_bugs::ClusterBug;
 use pyralog_directory::{Directory, DirectoryCommand};
 use pyralog_model::{LeaderEpoch, LogNumber, Offset, PartitionId, PartitionNumber, StoreId};
 use pyralog_ouroboros::{CircleNumber, Destination, PartitionRow, TableCommand};
-use pyralog_pharaoh::{CALL_TIMEOUT, ObeliskRequest};
+use pyralog_pharaoh::{CALL_TIMEOUT, DirectoryCopyState, ObeliskRequest};
 use ractor::ActorProcessingErr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -228,6 +228,8 @@ impl MovesTask {
                 // That store decides.
             } else if has_left {
                 add(&mut steps.copied, partition);
+            } else if self.circles.hub().state() != DirectoryCopyState::Following {
+                // The single store would take no records until an Obelisk has ended the move.
             } else if row.left.is_none() && !row.is_sealing && leads {
                 steps.leave.push(leave(partition, Destination::Store(store)));
             }
@@ -332,7 +334,9 @@ impl MovesTask {
         for (number, partitions) in finished {
             for partitions in partitions.chunks(PARTITIONS_PER_COMMAND) {
                 let request = ObeliskRequest::Propose(command(number, partitions.to_vec()));
-                if let Err(error) = self.circles.pharaoh().call(request, CALL_TIMEOUT).await {
+                if let Err(error) =
+                    self.circles.pharaoh().call_or_relay(request, CALL_TIMEOUT).await
+                {
                     tracing::debug!(%error, "the Obelisks do not know the state of a move yet");
                 }
             }

@@ -34,7 +34,7 @@ impl ClusterView {
         wanted: u32,
     ) -> Result<u32, ApiError> {
         if self.circles.as_ref().is_some_and(|circles| circles.has_missed_move(id)) {
-            self.pharaoh.wait_for_confirmed_directory(OBELISK_TIMEOUT).await?;
+            self.wait_for_current_directory(OBELISK_TIMEOUT).await?;
         }
         let (directory, mut highest) = (self.directory(), 0);
         let knows_wanted =
@@ -63,7 +63,7 @@ impl ClusterView {
             );
             return Err(ApiError::new(ErrorCode::Unavailable, message));
         } else if silent >= quorum {
-            self.pharaoh.wait_for_confirmed_directory(OBELISK_TIMEOUT).await?;
+            self.wait_for_current_directory(OBELISK_TIMEOUT).await?;
         }
         Ok(highest.max(self.known_partitions(id.log)))
     }

@@ -5,6 +5,7 @@ mod admin_requests;
 mod appends;
 mod classic_groups;
 mod consumer_groups;
+mod cut_off_nodes;
 mod default_replicas;
 mod failovers;
 mod missed_moves;
@@ -18,7 +19,7 @@ use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
 use kafka_protocol::protocol::StrBytes;
 use pyralog_simulated::*;
 use pyralog_tests::kafka::topic;
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::ops::Range;
 
@@ -76,6 +77,23 @@ fn kill_coordinator(cluster: &Cluster, group: &str) {
 fn change_link(cluster: &Cluster, change: fn(&Network, usize, usize), one: &str, other: &str) {
     change(network(), cluster.host(one), cluster.host(other));
     change(network(), cluster.host(other), cluster.host(one));
+}
+
+/// Keeps a node's copy of the directory as it is, until the result is dropped.
+fn hold_directory(cluster: &Cluster, node: &str) -> Hold<DiskCall, ErrorKind> {
+    let file = cluster.data_dir(node).join("pyramid/directory.redb");
+    disks().hold(move |call| call.verb == DiskVerb::Write && call.path == file)
+}
+
+/// Starts a node with such a hold, before another node can send it changes.
+pub fn start_outdated(cluster: &Cluster, node: &str) -> Hold<DiskCall, ErrorKind> {
+    cluster.set_isolated(node, true);
+    cluster.spawn(node, &[]);
+    advance(SECOND);
+    let hold = hold_directory(cluster, node);
+    cluster.set_isolated(node, false);
+    cluster.wait_ready(node);
+    hold
 }
 
 /// Sends an encoded Kafka request with its header on a new connection, and returns the response with its header.

@@ -1,6 +1,6 @@
 //! Appends over HTTP with an idempotency key.
 
-use super::nodes_of;
+use super::{hold_directory, nodes_of, start_outdated};
 use pyralog_simulated::*;
 use pyralog_tests::binary::RunningCommand;
 use serde_json::{Value, json};
@@ -226,6 +226,7 @@ fn a_repeat_at_a_leader_that_has_missed_added_partitions_stores_nothing() {
         advance(30 * SECOND);
         // A node needs no Obelisk for an append with a key.
         assert_eq!(append(&cluster, &leader, "alone", "", &[&[line(0)]])["records"], 1);
+        let outdated = hold_directory(&cluster, &leader);
         // The command makes the change, and then waits in vain for the leader.
         let server = cluster.url(&others[0]);
         let altered =
@@ -234,12 +235,13 @@ fn a_repeat_at_a_leader_that_has_missed_added_partitions_stores_nothing() {
         let attempt = |node| append(&cluster, node, "a", "", &[&body]);
         let refused = attempt(&others[0]);
         // The leader forgets what that attempt has told it.
-        cluster.stop(&leader);
+        cluster.kill(&leader);
+        drop(outdated);
         cluster.stop(OBELISK);
-        network().mend(from, to);
-        cluster.start(&leader);
+        let outdated = start_outdated(&cluster, &leader);
         advance(30 * SECOND);
         let stored = attempt(&leader);
+        outdated.release();
         cluster.start(OBELISK);
         advance(30 * SECOND);
         assert_eq!(cluster.sql("SELECT count(_key) FROM orders"), ["1"]);
@@ -261,12 +263,13 @@ fn a_repeat_at_a_new_leader_that_has_missed_added_partitions_stores_nothing() {
         let first = attempt(&leader);
         assert_eq!(first["partitions"][0]["partition"], 1, "{first}");
         cluster.kill(OBELISK);
-        cluster.start(&stale);
+        let outdated = start_outdated(&cluster, &stale);
         advance(10 * SECOND);
         cluster.kill(&leader);
         advance(5 * SECOND);
         assert_eq!(log.leader(), stale);
         assert_says(&attempt(&stale)["error"]["message"], "the log has got more partitions");
+        outdated.release();
         cluster.start(OBELISK);
         eventually("the offsets of the first attempt", || attempt(&stale), |last| *last == first);
         assert_eq!(cluster.sql("SELECT count(*) FROM orders"), ["1"]);
@@ -280,10 +283,7 @@ fn a_move_does_not_lower_the_number_of_copies_that_must_know_added_partitions() 
         let log = cluster.log("orders").create(&[]);
         log.wait_in_sync();
         let [leader, followers @ ..]: [String; 3] = nodes_of(&log).try_into().unwrap();
-        for follower in &followers {
-            network().cut(cluster.host(OBELISK), cluster.host(follower));
-        }
-        advance(30 * SECOND);
+        let _outdated = followers.map(|follower| hold_directory(&cluster, &follower));
         let server = cluster.url(&leader);
         for change in ["--partitions=2", "--replication-factor=2"] {
             cluster.try_run(&["log", "alter", "orders", change, "--server", &server]);

@@ -1,4 +1,5 @@
-//! A node has missed moves of a partition, and no Obelisk can tell it about them.
+//! A node has missed moves of a partition, and no Obelisk can tell it about them. The clusters are at the
+//! level of an upgrade, at which the Pyramids do not pass the directory on.
 
 use super::{broker_id, change_link, nodes_of, reassign};
 use pyralog_simulated::*;
@@ -8,7 +9,7 @@ use std::collections::BTreeMap;
 #[test]
 fn a_replica_that_missed_a_move_rejoins_without_obelisks() {
     simulate(|| {
-        let cluster = Cluster::plan().pyramids(3).start();
+        let cluster = Cluster::plan().pyramids(3).set("feature_level_max", 7).start();
         let log = cluster.log("rides").create(&[]);
         let spread = cluster
             .log("spread")
@@ -42,7 +43,7 @@ fn a_replica_that_missed_a_move_rejoins_without_obelisks() {
 }
 
 /// Whether a node leads each of its circles, by the path of the controller.
-fn controllers(cluster: &Cluster, node: &str) -> BTreeMap<String, bool> {
+pub fn controllers(cluster: &Cluster, node: &str) -> BTreeMap<String, bool> {
     let tree = cluster.request_at(node, "GET", "/v1/actors", Value::Null).ok();
     let (mut actors, mut found) = (vec![&tree], BTreeMap::new());
     while let Some(actor) = actors.pop() {
@@ -56,7 +57,7 @@ fn controllers(cluster: &Cluster, node: &str) -> BTreeMap<String, bool> {
 
 /// Waits until one running node leads a circle.
 #[track_caller]
-fn controller(cluster: &Cluster, circle: &str) -> String {
+pub fn controller(cluster: &Cluster, circle: &str) -> String {
     let leads = |node: &String| controllers(cluster, node).get(circle) == Some(&true);
     let leaders = || Vec::from_iter(cluster.running().into_iter().filter(leads));
     eventually("a controller", leaders, |leaders| leaders.len() == 1).remove(0)
@@ -66,7 +67,7 @@ fn controller(cluster: &Cluster, circle: &str) -> String {
 #[test]
 fn a_controller_that_missed_moves_does_not_admit_itself() {
     simulate(|| {
-        let cluster = &Cluster::plan().pyramids(3).start();
+        let cluster = &Cluster::plan().pyramids(3).set("feature_level_max", 7).start();
         let log = cluster.log("rides").create(&[]);
         let get = |node: &str, path: &str| cluster.request_at(node, "GET", path, Value::Null).ok();
         // The node with the greatest store id is the first candidate in each election.

@@ -1,6 +1,6 @@
 //! Moves of replicas go on without a command, and keep what an operator has chosen.
 
-use super::{broker_id, change_link, move_to, nodes_of, reassign};
+use super::{broker_id, hold_directory, move_to, nodes_of, reassign};
 use pyralog_simulated::*;
 use pyralog_tests::batch;
 use serde_json::{Value, json};
@@ -145,7 +145,7 @@ fn status_names_the_end_of_a_move_that_never_began() {
         let cluster = Cluster::plan().pyramids(1).start();
         let mut log = KnownLog::create(&cluster, "single", &[]);
         let receiver = cluster.add_pyramid();
-        change_link(&cluster, Network::cut, &receiver, OBELISK);
+        let _outdated = hold_directory(&cluster, &receiver);
         move_to(&log, &receiver);
         cluster.kill(&receiver);
         wait_for_status(&cluster, "single; start it, or see `pyralog node recover pyramid-1`");

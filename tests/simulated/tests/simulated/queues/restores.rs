@@ -2,6 +2,7 @@
 
 use super::group::{Group, STATE_LOG, assert_warning, offsets, values};
 use super::jobs::{IN_MEMORY, create_unreplicated, produce_to};
+use crate::expectations::start_outdated;
 use crate::schemas::backups::{restore_cluster, time_between_events};
 use pyralog_simulated::*;
 use serde_json::json;
@@ -181,10 +182,11 @@ fn a_node_that_has_missed_a_restore_takes_no_queue() {
         // Without an Obelisk, the node still believes in the deleted log.
         let other = cluster.running().remove(0);
         cluster.pause(OBELISK);
-        cluster.spawn(&host, &[]);
+        let outdated = start_outdated(&cluster, &host);
         let take_there = || format!("{:?}", group.at(&host).try_take(1, Duration::ZERO));
         let has_answered = |text: &String| text.contains("records") || text.contains("deleted");
         eventually("the old node", take_there, has_answered);
+        outdated.release();
         cluster.resume(OBELISK);
         cluster.run_retrying(&["group", "alter", "g", "--attempts=6"]);
         assert_eq!(values(&group.at(&other).take_waiting()), ["c"]);
