@@ -88,6 +88,8 @@ pub enum CallServiceId {
     DirectorySnapshot = 47,
     /// A request of a node that reaches no Obelisk: `pyralog_pharaoh`.
     ObeliskRelay = 48,
+    /// The number of a log's partitions, from the leader of its first one: `pyralog_shen`.
+    AnnouncedPartitions = 49,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

@@ -115,6 +115,16 @@ pub fn find_log(shen: &Shen, name: &str) -> Result<Arc<LogMetadata>, HttpError> 
     shen.view().log(name).ok_or_else(missing)
 }
 
+/// Like `find_log`, for a request that needs all partitions of the log unless it names some.
+pub async fn find_whole_log(
+    shen: &Shen,
+    name: &str,
+    names_partitions: bool,
+) -> Result<Arc<LogMetadata>, HttpError> {
+    let log = find_log(shen, name)?;
+    Ok(if names_partitions { log } else { shen.records().with_all_partitions(&log).await? })
+}
+
 /// Fails if a log with so many `partitions` does not have this one.
 pub fn check_partition(partition: u32, partitions: u32) -> Result<(), HttpError> {
     if partition < partitions {

@@ -9,7 +9,7 @@ use pyralog_model::{ApiError, ErrorCode, Isolation, LeaderEpoch, LogName, LogSet
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -54,6 +54,10 @@ pub struct ServedPartition {
     deletion_delays: watch::Sender<DeletionDelay>,
     /// What has been done since the partition was recovered or restored.
     pub recovery: RecoveryProgress,
+    /// True once this node has confirmed that all readers of the log learn of the partition.
+    pub is_announced: AtomicBool,
+    /// An epoch of this node, and the highest number of the log's partitions that was announced before it.
+    inherited_partitions: Mutex<Option<(LeaderEpoch, u32)>>,
 }
 
 /// The state in which a node begins to take the writes.
@@ -135,6 +139,8 @@ impl ServedPartition {
             deletions: Mutex::default(),
             deletion_delays: watch::Sender::default(),
             recovery: RecoveryProgress::default(),
+            is_announced: AtomicBool::new(false),
+            inherited_partitions: Mutex::default(),
         }
     }
 
@@ -151,6 +157,18 @@ impl ServedPartition {
     /// True if this node has led `epoch` and all later ones. An epoch also ends when a follower comes or goes.
     pub fn has_led_since(&self, epoch: LeaderEpoch) -> bool {
         self.led_epochs.lock().unwrap_or_else(PoisonError::into_inner).contains(&epoch)
+    }
+
+    /// The highest number of the log's partitions that earlier leaders have announced, if this leader has asked for it.
+    pub fn inherited_partitions(&self) -> Option<u32> {
+        let inherited = *self.inherited_partitions.lock().unwrap_or_else(PoisonError::into_inner);
+        inherited.filter(|(epoch, _)| self.has_led_since(*epoch)).map(|(_, count)| count)
+    }
+
+    /// Keeps the number that this node has learned as the leader of `epoch`.
+    pub fn set_inherited_partitions(&self, epoch: LeaderEpoch, count: u32) {
+        *self.inherited_partitions.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some((epoch, count));
     }
 
     /// Refuses further appends, and waits until the other copies have the earlier ones. Does nothing

@@ -103,7 +103,7 @@ impl Pharaoh {
         // A request occupies its neighbour until it is answered, so there is only one for each.
         let (mut asked, mut answers) = (BTreeSet::new(), FuturesUnordered::new());
         loop {
-            if self.hub().directory().supported_level() >= FeatureLevel::RELAYS {
+            if self.hub().directory().supported_level() >= FeatureLevel::PEER_DIRECTORY {
                 for node in self.neighbours().into_iter().filter(|node| asked.insert(*node)) {
                     answers.push(self.await_later_directory(node).map(move |index| (node, index)));
                 }

@@ -11,9 +11,12 @@ pub(crate) use keys::keys;
 pub(crate) use time_bounds::TimeBounds;
 
 use crate::offset_set::OffsetSet;
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::error::Result;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 use datafusion::scalar::ScalarValue;
 use pyralog_columns::SystemColumn;
+use std::collections::BTreeSet;
 
 /// A predicate with more ranges is left to DataFusion.
 const RANGES_MAX: usize = 10_000;
@@ -48,6 +51,24 @@ pub(crate) fn offsets(predicate: &Expr, partition: u32) -> Option<OffsetSet> {
         _ => return None,
     };
     (set.len() <= RANGES_MAX).then_some(set)
+}
+
+/// `first`, and the later partitions for which `offsets` can differ from the partition before them.
+pub(crate) fn partition_bounds(predicates: &[Expr], first: u32) -> Result<BTreeSet<u32>> {
+    let mut bounds = BTreeSet::from([first]);
+    let mut visit = |part: &Expr| {
+        let (mut has_partition, mut numbers) = (false, Vec::new());
+        part.apply_children(|operand| {
+            has_partition |= system_column(operand) == Some(SystemColumn::Partition);
+            numbers.extend(whole_number(operand).and_then(|number| u32::try_from(number).ok()));
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        let later = numbers.into_iter().filter(|number| has_partition && *number >= first);
+        bounds.extend(later.flat_map(|number| [number, number.saturating_add(1)]));
+        Ok(TreeNodeRecursion::Continue)
+    };
+    predicates.iter().try_for_each(|predicate| predicate.apply(&mut visit).map(drop))?;
+    Ok(bounds)
 }
 
 /// `left op right`, where either side can be the column.

@@ -5,7 +5,7 @@ use crate::counters::AtomicQueryCounters;
 use crate::distribution::TaskPlacement;
 use crate::errors::external;
 use crate::offset_set::OffsetSet;
-use crate::predicate::{TimeBounds, keys, offsets};
+use crate::predicate::{TimeBounds, keys, offsets, partition_bounds};
 use crate::ranges::{self, OffsetRange};
 use crate::scan::{FileSource, GroupFilter, PartitionScanExec, ScanContext};
 use async_trait::async_trait;
@@ -20,9 +20,9 @@ use datafusion::logical_expr::{Expr, LogicalPlan, TableProviderFilterPushDown, T
 use datafusion::physical_plan::ExecutionPlan;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use pyralog_columns::{SystemColumn, table_schema, with_text_views};
-use pyralog_model::{ApiError, BatchHeader, Isolation, NodeNumber, Offset, PartitionId};
+use pyralog_model::{ApiError, BatchHeader, Isolation, LogNumber, NodeNumber, Offset, PartitionId};
 use pyralog_shen::{FindKey, HiddenBatches, LogMetadata, Watermarks, is_epoch_gap};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,20 +56,38 @@ struct PlannedRead {
     hidden: HiddenBatches,
 }
 
+/// What the scans of a plan read.
+#[derive(Default)]
+pub(crate) struct ScannedPartitions {
+    pub(crate) ids: BTreeSet<PartitionId>,
+    /// The logs whose scans would also read added partitions.
+    pub(crate) open_ended: BTreeMap<LogNumber, Arc<LogMetadata>>,
+}
+
 /// The partitions that the scans of an optimized plan read. Fails if the caller must not read one.
-pub(crate) fn scanned_partitions(plan: &LogicalPlan) -> Result<BTreeSet<PartitionId>> {
-    let mut ids = BTreeSet::new();
+pub(crate) fn scanned_partitions(plan: &LogicalPlan) -> Result<ScannedPartitions> {
+    let mut scanned = ScannedPartitions::default();
     plan.apply_with_subqueries(|node| {
         if let LogicalPlan::TableScan(scan) = node
             && let Ok(provider) = source_as_provider(&scan.source)
             && let Some(table) = provider.downcast_ref::<LogTable>()
         {
             table.snapshot.check_read(table.log.name.as_str()).map_err(external)?;
-            ids.extend(table.wanted_offsets(&scan.filters).0);
+            scanned.ids.extend(table.wanted_offsets(&scan.filters).0);
+            let added = partition_bounds(&scan.filters, table.log.partitions)?;
+            if added.into_iter().any(|partition| wanted_in(&scan.filters, partition).is_some()) {
+                scanned.open_ended.insert(table.log.number, Arc::clone(&table.log));
+            }
         }
         Ok(TreeNodeRecursion::Continue)
     })?;
-    Ok(ids)
+    Ok(scanned)
+}
+
+/// The offsets of a partition that `filters` leave, if there are any.
+fn wanted_in(filters: &[Expr], partition: u32) -> Option<OffsetSet> {
+    let sets = filters.iter().filter_map(|filter| offsets(filter, partition));
+    Some(sets.fold(OffsetSet::all(), |all, set| all.intersection(&set))).filter(|it| it.len() > 0)
 }
 
 /// The offsets in the partitions of a scan, once the snapshot is fixed. `None` unless it reads a log.
@@ -130,12 +148,8 @@ impl LogTable {
 
     /// The partitions that `filters` leave, and their offsets.
     fn wanted_offsets(&self, filters: &[Expr]) -> (Vec<PartitionId>, Vec<OffsetSet>) {
-        let wanted = (0..self.log.partitions).filter_map(|partition| {
-            let sets = filters.iter().filter_map(|filter| offsets(filter, partition));
-            let wanted = sets.fold(OffsetSet::all(), |all, set| all.intersection(&set));
-            (wanted.len() > 0).then_some((PartitionId::new(self.log.number.0, partition), wanted))
-        });
-        wanted.unzip()
+        let wanted = |id: PartitionId| Some((id, wanted_in(filters, id.partition.0)?));
+        self.log.partition_ids().filter_map(wanted).unzip()
     }
 
     /// The ranges of offsets to read for `filters`, in order.

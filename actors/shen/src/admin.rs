@@ -49,6 +49,7 @@ pub struct CreateLog {
 pub struct Administration {
     pub(crate) view: Arc<ClusterView>,
     pub(crate) schemas: crate::SchemaLog,
+    pub(crate) records: crate::Records,
     /// Held while settings are read and changed.
     pub(crate) altering: Arc<tokio::sync::Mutex<()>>,
     /// True for the cluster's own use, which may change internal logs.

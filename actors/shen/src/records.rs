@@ -7,11 +7,13 @@
 //! - `reader`: turns batches into the records that a reader may see. `gaps`: finds offsets without records.
 //! - `transactions`: markers and open transactions. `hidden`: those that a query must not see.
 //! - `pins`: holds compaction back for a reader. `sessions`: finds a producer session.
+//! - `announcements`: how a reader learns of added partitions.
 //! - `recovered`: the steps after a partition has lost records.
 //! - `leadership`: whether this node leads a partition, and may answer a read.
 //! - `all_nodes`, `failover`: partitions of other nodes, and requests while their leaders change.
 
 mod all_nodes;
+mod announcements;
 mod appends;
 mod cold;
 mod cold_keys;
@@ -33,6 +35,7 @@ mod transactions;
 mod validation;
 
 pub use all_nodes::StartedRead;
+pub(crate) use announcements::explained;
 pub use appends::ValidatedAppend;
 pub(crate) use failover::after_queueing;
 pub use find_key::FindKey;

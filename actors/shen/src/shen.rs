@@ -145,6 +145,7 @@ impl Shen {
         self.offer_hidden_batches();
         self.offer_pins();
         self.offer_sessions();
+        self.offer_announcements();
     }
 
     /// Lets other nodes lead the partitions of this one, which is about to stop. Returns when they do,
@@ -167,7 +168,14 @@ impl Shen {
             reader_pool: ReaderPool::Foreground,
         };
         let schemas = SchemaLog::new(&records);
-        Shen { records, admin: Administration { view, schemas, altering, for_cluster: false } }
+        let admin = Administration {
+            view,
+            schemas,
+            records: records.clone(),
+            altering,
+            for_cluster: false,
+        };
+        Shen { records, admin }
     }
 }
 

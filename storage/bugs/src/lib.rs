@@ -155,6 +155,15 @@ pub enum ClusterBug {
     /// A query does not pin the compacted partitions that it reads.
     /// Test: `pins::a_snapshot_keeps_its_keys_until_it_is_dropped`
     QueryTakesNoPins,
+    /// A read of a whole log has only the partitions that its node knows.
+    /// Test: `expectations::unknown_partitions::an_outdated_node_refuses_to_read_a_part_of_a_log`
+    ReadsOnlyKnownPartitions,
+    /// An added partition takes records before it is announced.
+    /// Test: `expectations::unknown_partitions::a_partition_takes_no_record_that_readers_could_miss`
+    WritesBeforeAnnouncement,
+    /// A new leader of a first partition does not ask the other copies for the number of partitions.
+    /// Test: `expectations::unknown_partitions::an_outdated_leader_learns_the_number_from_the_other_copies`
+    LeaderForgetsAnnouncement,
     /// A journal does not learn the epoch floor of the other journals.
     /// Test: `journals::a_new_log_begins_above_the_epochs_of_other_journals`
     EachJournalHasOwnFloor,

@@ -2,7 +2,7 @@
 //!
 //! Invariant ACCESS: on a secure node, a client learns or changes only what a rule allows.
 
-use crate::{FeatureLevel, Revocation};
+use crate::{Directory, FeatureLevel, NodeEntry, Revocation};
 use pyralog_model::{
     ADMIN, ANONYMOUS, AccessRule, ApiError, ErrorCode, Operation, ResourceType, SCHEMAS_LOG,
 };
@@ -98,6 +98,29 @@ pub struct AccessQuestion<'a> {
     pub operation: Operation,
     /// The type of the resource.
     pub resource: ResourceType,
+}
+
+impl Directory {
+    /// Refuses the removal of the last rule if a node needs logins only because of the rules.
+    ///
+    /// # Errors
+    /// `request-invalid` names the node.
+    pub fn check_opens_no_node(&self, changes: &[AccessChange]) -> Result<(), ApiError> {
+        let opens =
+            |node: &&NodeEntry| node.advertised.contains_key(NodeEntry::SECURE_WITH_RULES_KEY);
+        let deletes =
+            |change| matches!(change, &AccessChange::DeleteRule(_) | &AccessChange::DeleteUser(_));
+        let may_open = self.access.has_rules() && changes.iter().any(deletes);
+        let Some(node) = self.nodes().find(opens).filter(|_| may_open) else { return Ok(()) };
+        let mut trial = AccessState::clone(&self.access);
+        trial.apply(self.last_index() + 1, changes);
+        let message = format!(
+            "without this last rule, node '{}' would accept clients without a login; restart the nodes with \
+             --secure or --insecure first",
+            node.name
+        );
+        trial.has_rules().then_some(()).ok_or(ApiError::new(ErrorCode::RequestInvalid, message))
+    }
 }
 
 /// The rules of one principal, by the names in them.

@@ -159,6 +159,10 @@ impl Directory {
                 .access
                 .check(changes)
                 .and(self.check_revocations(changes))
+                .and_then(|()| match self.level() >= FeatureLevel::LAST_RULE {
+                    true => self.check_opens_no_node(changes),
+                    false => Ok(()),
+                })
                 .map_err(DirectoryError::Access),
         }
     }

@@ -101,7 +101,11 @@ impl FeatureLevel {
     /// Obelisks that support this level confirm the last index of the directory. The level need not be raised.
     pub const CONFIRMED_INDEX: FeatureLevel = FeatureLevel(8);
     /// Pyramids that support this level pass the directory on to each other. The level need not be raised.
-    pub const RELAYS: FeatureLevel = FeatureLevel(8);
+    pub const PEER_DIRECTORY: FeatureLevel = FeatureLevel(8);
+    /// The level from which added partitions are announced before they take records.
+    pub const ANNOUNCED_PARTITIONS: FeatureLevel = FeatureLevel(8);
+    /// The level from which the directory itself keeps the last rule that secures a node.
+    pub const LAST_RULE: FeatureLevel = FeatureLevel(8);
     /// The level that lets a running mirror accept the ids of other schemas.
     pub const OTHER_SCHEMAS: FeatureLevel = FeatureLevel(8);
     /// The key under which a node advertises its level, beside its addresses.

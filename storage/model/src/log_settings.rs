@@ -117,6 +117,9 @@ pub enum SettingError {
     /// The change was made without knowledge of a split.
     #[error("the shards of the log were split meanwhile; repeat the change")]
     SplitMeanwhile,
+    /// The change was made without knowledge of added partitions.
+    #[error("the log has got more partitions meanwhile; repeat the change")]
+    GrownMeanwhile,
     /// The change was made without knowledge of a new source.
     #[error("the log has got records of another log meanwhile; repeat the change")]
     SourceAddedMeanwhile,
@@ -273,7 +276,7 @@ impl LogSettings {
     /// Checks that a log with the settings `present` can change to these settings.
     ///
     /// # Errors
-    /// `DurabilityFixed`, `SplitMeanwhile`, `SourceAddedMeanwhile`, and the errors of `validate`.
+    /// `DurabilityFixed`, `SplitMeanwhile`, `GrownMeanwhile`, `SourceAddedMeanwhile`, and the errors of `validate`.
     pub fn validate_change(&self, present: &LogSettings) -> Result<(), SettingError> {
         let (from, to) = (present.durability, self.durability);
         if from != to {
@@ -281,6 +284,9 @@ impl LogSettings {
         }
         if present.first_shards().is_some_and(|first| self.first_shards() != Some(first)) {
             return Err(SettingError::SplitMeanwhile);
+        }
+        if present.announced_partitions().is_some() && self.announced_partitions().is_none() {
+            return Err(SettingError::GrownMeanwhile);
         }
         if !present.sources().all(|source| self.sources().any(|kept| kept == source)) {
             return Err(SettingError::SourceAddedMeanwhile);
@@ -381,7 +387,7 @@ impl LogSettings {
         rows.extend(self.timestamp_limits().rows().map(|(key, ms)| row(key, ms.to_string())));
         let is_listed = |rows: &[SettingRow], key: &str| rows.iter().any(|row| row.key == key);
         for (key, value) in &self.given {
-            if !is_listed(&rows, key) && key != marks::MARKS {
+            if !is_listed(&rows, key) && !marks::KEYS.contains(&key.as_str()) {
                 rows.push(SettingRow { settable: !is_reserved(key), ..row(key, value.clone()) });
             }
         }
@@ -395,7 +401,7 @@ impl LogSettings {
 
 /// True for a setting that only the cluster itself sets.
 fn is_reserved(key: &str) -> bool {
-    [FIRST_SHARDS, schemas::REGISTRY, sources::SOURCES, marks::MARKS].contains(&key)
+    [FIRST_SHARDS, schemas::REGISTRY, sources::SOURCES].contains(&key) || marks::KEYS.contains(&key)
 }
 
 fn known_keys() -> String {

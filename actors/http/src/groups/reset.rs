@@ -2,7 +2,7 @@
 
 use super::{FoundGroup, GroupContext, WithGroups, find_group, http_error};
 use crate::error::HttpError;
-use crate::logs::{check_partition, find_log};
+use crate::logs::{check_partition, find_whole_log};
 use crate::records::offset_at_time;
 use crate::request::{JsonBody, PathName};
 use axum::Json;
@@ -35,7 +35,7 @@ pub async fn reset_offsets(
     if has_members {
         return Err(http_error(&group, GroupError::NotEmpty));
     }
-    let log = find_log(&context.shen, &request.log)?;
+    let log = find_whole_log(&context.shen, &request.log, request.partitions.is_some()).await?;
     let numbers = requested_partitions(&log, request.partitions)?;
     let committed = match &found {
         FoundGroup::Share(it) => {

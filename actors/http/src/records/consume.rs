@@ -4,7 +4,7 @@
 //! read after the client has received it.
 
 use super::decoder::{RecordDecoder, document_of};
-use super::read_query::{PartitionCursor, ReadEnd, ReadQuery, open_cursors};
+use super::read_query::{PartitionCursor, ReadEnd, ReadQuery, open_added_cursors, open_cursors};
 use super::{NDJSON, json_line};
 use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
@@ -34,7 +34,7 @@ pub async fn consume(
     PathName(name): PathName,
     QueryParameters(query): QueryParameters<ReadQuery>,
 ) -> Result<Response, HttpError> {
-    let log = logs::find_log(&context.shen, &name)?;
+    let log = logs::find_whole_log(&context.shen, &name, query.partition.is_some()).await?;
     let partitions = open_cursors(&context, &log, &query).await?;
     let consuming = ConsumeStream {
         context,
@@ -42,6 +42,7 @@ pub async fn consume(
         partitions,
         next_partition: 0,
         records_left: query.limit.unwrap_or(u64::MAX),
+        follows_log: query.partition.is_none() && !query.until_end,
         failed: false,
         decodes: query.decode,
     };
@@ -60,6 +61,8 @@ struct ConsumeStream {
     /// Index in `partitions`. It may be one past the last.
     next_partition: usize,
     records_left: u64,
+    /// True if partitions that are added to the log are read too.
+    follows_log: bool,
     failed: bool,
     decodes: bool,
 }
@@ -87,8 +90,15 @@ impl ConsumeStream {
             if self.records_left == 0 || self.partitions.iter().all(PartitionCursor::is_done) {
                 return Ok(None);
             }
+            let mut directory = self.context.shen.view().watch_directory();
+            if self.follows_log {
+                self.add_cursors().await?;
+            }
             let Some(index) = self.choose_partition() else {
-                self.wait_for_records().await?;
+                tokio::select! {
+                    waited = self.wait_for_records() => waited?,
+                    Ok(()) = directory.changed() => {}
+                }
                 continue;
             };
             let lines = self.read_slice(index).await?;
@@ -97,6 +107,15 @@ impl ConsumeStream {
                 return Ok(Some(lines));
             }
         }
+    }
+
+    async fn add_cursors(&mut self) -> Result<(), HttpError> {
+        let log = self.context.shen.view().log_by_number(self.log.number)?;
+        let added = self.partitions.len() as u32..log.partitions;
+        if !added.is_empty() {
+            self.partitions.extend(open_added_cursors(&self.context, &log, added).await?);
+        }
+        Ok(())
     }
 
     /// Returns the next partition with records, in turn.

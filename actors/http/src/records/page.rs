@@ -4,7 +4,7 @@ use super::offset_at_time;
 use super::page_source::PageSource;
 use crate::context::{LogContext, WithLogs};
 use crate::error::HttpError;
-use crate::logs::{check_partition, find_log};
+use crate::logs::{check_partition, find_whole_log};
 use crate::request::{PathName, QueryParameters};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
@@ -43,7 +43,8 @@ pub async fn page(
     PathName(name): PathName,
     QueryParameters(query): QueryParameters<PageQuery>,
 ) -> Result<Response, HttpError> {
-    let ids = partitions(&*find_log(&context.shen, &name)?, query.partitions.as_deref())?;
+    let log = find_whole_log(&context.shen, &name, query.partitions.is_some()).await?;
+    let ids = partitions(&log, query.partitions.as_deref())?;
     let from = offsets("from", query.from.as_deref(), ids.len())?;
     let before = offsets("before", query.before.as_deref(), ids.len())?;
     let (mut sources, mut stored, mut offsets_pending) = (Vec::new(), Vec::new(), 0);

@@ -11,13 +11,16 @@ use pyralog_model::{
 };
 use pyralog_shen::{LogMetadata, Shen, Watermarks};
 use serde::Deserialize;
+use std::ops::Range;
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReadQuery {
     /// `None` reads all partitions.
-    partition: Option<u32>,
+    pub partition: Option<u32>,
     /// `start` (the default), `end` or an offset.
     from: Option<String>,
     /// Replaces `from`. The read starts at the first record with this timestamp or a later one, in
@@ -25,7 +28,7 @@ pub struct ReadQuery {
     from_time: Option<i64>,
     /// Ends the read at the last stable offset of the moment when the request arrives.
     #[serde(default)]
-    until_end: bool,
+    pub until_end: bool,
     /// The most records to send.
     pub limit: Option<u64>,
     /// Gives the values that name a schema as JSON.
@@ -35,6 +38,9 @@ pub struct ReadQuery {
 
 /// Partitions whose first offsets are looked up at the same time.
 const LOOKUPS_AT_ONCE: usize = 16;
+/// How long the nodes may take to serve added partitions, and how often a reader looks.
+const CREATION_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 pub struct PartitionCursor {
     pub id: PartitionId,
@@ -76,6 +82,30 @@ pub async fn open_cursors(
             partition..partition + 1
         }
     };
+    cursors_of(context, log, partitions, query).await
+}
+
+/// Returns cursors at the start of partitions that were added during a read. Waits until they are served.
+pub async fn open_added_cursors(
+    context: &LogContext,
+    log: &LogMetadata,
+    partitions: Range<u32>,
+) -> Result<Vec<PartitionCursor>, HttpError> {
+    let (began, from_start) = (Instant::now(), ReadQuery::default());
+    loop {
+        match cursors_of(context, log, partitions.clone(), &from_start).await {
+            Err(_) if began.elapsed() < CREATION_TIMEOUT => sleep(RETRY_INTERVAL).await,
+            opened => return opened,
+        }
+    }
+}
+
+async fn cursors_of(
+    context: &LogContext,
+    log: &LogMetadata,
+    partitions: Range<u32>,
+    query: &ReadQuery,
+) -> Result<Vec<PartitionCursor>, HttpError> {
     if query.from.is_some() && query.from_time.is_some() {
         return Err(HttpError::invalid("from and from_time exclude each other; give one of them"));
     }

@@ -25,6 +25,7 @@ use datafusion::execution::{DiskManager, SessionState, TaskContext};
 use datafusion::logical_expr::{Cast, Expr, LogicalPlan};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::sql::parser::Statement;
+use futures::future::try_join_all;
 use pyralog_model::ApiError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,11 +54,28 @@ pub(super) struct QueryExecution {
 
 pub(super) async fn plan(
     inner: &Arc<EngineContext>,
-    QueryRequest { text, options, shared_snapshot }: &QueryRequest,
+    request: &QueryRequest,
     client: &QueryClient,
     warnings: &QueryWarnings,
     spill_files: Option<Arc<DiskManager>>,
 ) -> Result<PlannedQuery, ApiError> {
+    loop {
+        if let Some(planned) =
+            try_plan(inner, request, client, warnings, spill_files.clone()).await?
+        {
+            return Ok(planned);
+        }
+    }
+}
+
+/// `None` if the plan lacks added partitions, which this node knows now.
+async fn try_plan(
+    inner: &Arc<EngineContext>,
+    QueryRequest { text, options, shared_snapshot }: &QueryRequest,
+    client: &QueryClient,
+    warnings: &QueryWarnings,
+    spill_files: Option<Arc<DiskManager>>,
+) -> Result<Option<PlannedQuery>, ApiError> {
     let failures = ErrorTranslator::planning(&inner.settings);
     let failed = |error| failures.to_api_error(&error);
     let (sql, dialect, goal, connection) = match text {
@@ -91,10 +109,8 @@ pub(super) async fn plan(
     let logical = state.statement_to_plan(statement).await;
     if let QueryText::Postgres(query, QueryGoal::Parameters) = text {
         // DataFusion cannot plan every statement without the types. A real error returns when they are known.
-        return Ok(PlannedQuery {
-            columns: parameter_types(logical.ok(), query.parameters.len()),
-            execution: None,
-        });
+        let columns = parameter_types(logical.ok(), query.parameters.len());
+        return Ok(Some(PlannedQuery { columns, execution: None }));
     }
     let logical = logical.map_err(|error| {
         unknown_table::with_suggestion(failed(error), state.catalog_list().as_ref())
@@ -115,7 +131,7 @@ pub(super) async fn plan(
             .execute_and_check(logical, state.config_options(), |_, _| {})
             .map_err(failed)?;
         let columns = column_names::with_names(Arc::clone(analyzed.schema().inner()), names);
-        return Ok(PlannedQuery { columns, execution: None });
+        return Ok(Some(PlannedQuery { columns, execution: None }));
     }
 
     await_ids(inner, &logical).await;
@@ -126,16 +142,22 @@ pub(super) async fn plan(
         .and_then(|plan| windows::stop_with(client, plan))
         .map_err(failed)?;
     expansion::check_optimized(&optimized).map_err(failed)?;
-    let partitions = scanned_partitions(&optimized).map_err(failed)?;
-    session.snapshot.fix(partitions, shared_snapshot.as_ref(), inner.settings.time_max).await;
+    let scanned = scanned_partitions(&optimized).map_err(failed)?;
+    session.snapshot.fix(scanned.ids, shared_snapshot.as_ref(), inner.settings.time_max).await;
     let plan = physical_plan(state, optimized).await.map_err(failed)?;
+    // This follows the snapshot, because a transaction in it can have records in an added partition.
+    let (records, logs) = (inner.sources.shen.records(), scanned.open_ended);
+    let whole = try_join_all(logs.values().map(|log| records.with_all_partitions(log))).await?;
+    if logs.values().zip(whole).any(|(log, whole)| whole.partitions > log.partitions) {
+        return Ok(None);
+    }
     session.function_memory.finish_planning();
     if session.snapshot.reads_values() {
         _ = inner.sources.shen.schemas().catch_up().await;
     }
     let columns = column_names::with_names(plan.schema(), names);
     let execution = QueryExecution { plan, context: state.task_ctx(), snapshot: session.snapshot };
-    Ok(PlannedQuery { columns, execution: Some(execution) })
+    Ok(Some(PlannedQuery { columns, execution: Some(execution) }))
 }
 
 async fn physical_plan(

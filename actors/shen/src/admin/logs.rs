@@ -1,6 +1,7 @@
 //! Creates, changes and deletes logs. Each change is proposed to the Obelisks, and the call returns
 //! when all Pyramids that are up have it in their copies of the directory.
 
+mod announcements;
 mod backups;
 mod feature_level;
 mod other_pyramids;
@@ -253,13 +254,20 @@ impl Administration {
             let command = self.placed(command, new).await?;
             self.view.hub.directory().check(&command)?;
             let moves_keys = self.check_moved_keys(number, &log.settings).await?;
+            let announces = self.check_announcement(&log).await?;
             if validate_only {
                 return Ok(());
+            }
+            if announces {
+                self.store_announced(number, log.partitions).await?;
             }
             if moves_keys {
                 self.set_mark(number, LogMark::AddedPartitions, true).await?;
             }
             self.propose(command).await?;
+            if announces {
+                self.finish_announcement(number, total).await?;
+            }
             self.await_serving(number, total).await
         })
     }

@@ -7,7 +7,7 @@ use super::replicas::PARTITIONS_PER_COMMAND;
 use futures::future::BoxFuture;
 use pyralog_directory::{
     AccessChange, ClusterSettings, Directory, DirectoryCommand, FeatureLevel, MirrorCommand,
-    NodeEntry, PropertyChange,
+    PropertyChange,
 };
 use pyralog_model::{ApiError, Durability, ErrorCode, LogName, NodeNumber, PartitionId};
 use std::collections::BTreeMap;
@@ -83,9 +83,8 @@ impl Administration {
             let (commands, before) = (access_commands(changes), self.view.directory());
             let mut trial = Directory::clone(&before);
             commands.iter().try_for_each(|command| apply_on_trial(&mut trial, command))?;
-            if before.access().has_rules() && !trial.access().has_rules() {
-                check_opens_no_node(&before)?;
-            }
+            // Below feature level 8, the trial does not check this.
+            before.check_opens_no_node(changes)?;
             for command in commands {
                 self.propose(command).await?;
             }
@@ -130,18 +129,6 @@ impl Administration {
             }
         })
     }
-}
-
-/// Refuses the removal of the last rule if a node needs logins only because of the rules.
-fn check_opens_no_node(directory: &Directory) -> Result<(), ApiError> {
-    let opens = |node: &&NodeEntry| node.advertised.contains_key(NodeEntry::SECURE_WITH_RULES_KEY);
-    let Some(node) = directory.nodes().find(opens) else { return Ok(()) };
-    let message = format!(
-        "without this last rule, node '{}' would accept clients without a login; restart the nodes with \
-         --secure or --insecure first",
-        node.name
-    );
-    Err(ApiError::new(ErrorCode::RequestInvalid, message))
 }
 
 /// Each command makes all nodes copy their rules, so there are few and large ones.

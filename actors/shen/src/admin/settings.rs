@@ -3,7 +3,7 @@
 use super::Administration;
 use super::logs::{MinimumOrigin, apply_on_trial};
 use futures::future::BoxFuture;
-use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel};
+use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel, LogEntry};
 use pyralog_model::{
     ApiError, ErrorCode, LogMark, LogNumber, LogSettings, MIN_IN_SYNC_REPLICAS, RegistryOwner,
     Schema, SettingError,
@@ -53,18 +53,33 @@ impl Administration {
             let mut defaults =
                 LogSettings { durability, ..self.view.settings.log_settings.clone() };
             defaults.add_sources(log.settings.sources()).map_err(invalid_setting)?;
-            log.settings.marks().for_each(|mark| defaults.set_mark(mark, true));
+            defaults.copy_marks(&log.settings);
             self.change_settings(number, defaults, &changes, validate_only).await
         })
     }
 
     /// Stores the current number of partitions as that before the first split, unless one is stored.
     pub(crate) async fn keep_first_shards(&self, number: LogNumber) -> Result<(), ApiError> {
+        self.update_settings(number, |log| {
+            log.settings.set_first_shards(log.settings.first_shards().unwrap_or(log.partitions));
+        })
+        .await
+    }
+
+    /// Stores the settings as `update` leaves them, if it changes them.
+    pub(super) async fn update_settings(
+        &self,
+        number: LogNumber,
+        update: impl FnOnce(&mut LogEntry),
+    ) -> Result<(), ApiError> {
         let _one_at_a_time = self.altering.lock().await;
-        let log = self.view.log_by_number(number)?;
-        let mut settings = log.settings.clone();
-        settings.set_first_shards(settings.first_shards().unwrap_or(log.partitions));
-        self.propose(DirectoryCommand::AlterLog { number, settings }).await.map(drop)
+        let present = self.view.log_by_number(number)?;
+        let mut log = LogEntry::clone(&present);
+        update(&mut log);
+        if log.settings == present.settings {
+            return Ok(());
+        }
+        self.propose(DirectoryCommand::AlterLog { number, settings: log.settings }).await.map(drop)
     }
 
     /// Adds or removes a mark, if the feature level has marks.
@@ -74,13 +89,10 @@ impl Administration {
         mark: LogMark,
         is_set: bool,
     ) -> Result<(), ApiError> {
-        let _one_at_a_time = self.altering.lock().await;
-        let mut settings = self.view.log_by_number(number)?.settings.clone();
-        if settings.has_mark(mark) == is_set || !self.stores_marks() {
-            return Ok(());
+        match self.stores_marks() {
+            true => self.update_settings(number, |log| log.settings.set_mark(mark, is_set)).await,
+            false => Ok(()),
         }
-        settings.set_mark(mark, is_set);
-        self.propose(DirectoryCommand::AlterLog { number, settings }).await.map(drop)
     }
 
     /// Makes the readers of a log need the right to read `source`. Call it before records of `source` are copied

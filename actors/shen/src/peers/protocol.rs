@@ -81,7 +81,8 @@ pub(super) enum PeerRequest {
     AppendTentative(PartitionId),
 }
 
-const RECORD_SERVICES: [CallServiceId; 5] = [
+const RECORD_SERVICES: [CallServiceId; 6] = [
+    CallServiceId::AnnouncedPartitions,
     CallServiceId::Sessions,
     CallServiceId::Pins,
     CallServiceId::HiddenBatches,

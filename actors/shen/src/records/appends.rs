@@ -191,6 +191,7 @@ impl Records {
             Box::pin(crate::SchemaLog::new(self).check_batches(&log, &batches)).await?;
         }
         drop(directory);
+        self.check_announced(served).await?;
         let in_transaction = batches.iter().find(|(header, _)| header.is_transactional());
         self.admit_after_recovery(served, in_transaction.map(|(it, _)| it.producer_id)).await?;
         let now = self.has_append_time(served.log.id()).then(|| served.store.clock().wall().0);

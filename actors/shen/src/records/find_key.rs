@@ -52,11 +52,18 @@ impl Records {
         if !has_key_index(&log.name, &log.settings) {
             return Err(no_index(log));
         }
-        let partitions = match find.partition {
-            None => 0..log.partitions,
-            Some(partition) => partition..partition + 1,
+        let found = match find.partition {
+            Some(partition) => self.find_key_in(log, find, partition..partition + 1).await?,
+            None => {
+                let (found, whole) = tokio::join!(
+                    self.find_key_in(log, find, 0..log.partitions),
+                    self.with_all_partitions(log)
+                );
+                let mut found = found?;
+                found.extend(self.find_key_in(log, find, log.partitions..whole?.partitions).await?);
+                found
+            }
         };
-        let found = self.find_key_in(log, find, partitions).await?;
         Ok(merge_newest_first(found, find.records_max, log.is_from_mirror))
     }
 

@@ -21,6 +21,7 @@ impl Records {
         assert!(stage.is_read_only(), "no mirrored batch follows that of a client");
         let served = leadership.served()?;
         self.check_in_sync(&served)?;
+        self.check_announced(&served).await?;
         self.admit_after_recovery(&served, None).await?;
         let has_gaps = batches.iter().any(|(header, _)| header.records() < header.offset_count());
         if has_gaps && !served.is_replicated() && !ClusterBug::MirrorSetsNoGapMark.is_planted() {

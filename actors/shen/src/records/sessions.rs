@@ -58,7 +58,10 @@ impl Records {
         log_partitions: u32,
     ) -> Result<(), ApiError> {
         let confirm = async {
-            let highest = self.view.confirm_partitions(served.log.id(), log_partitions).await?;
+            // These appends must go on while one of two copies is down.
+            let quorum = |copies| if copies >= 3 { 2 } else { 1 };
+            let highest =
+                self.view.confirm_partitions(served.log.id(), log_partitions, quorum).await?;
             // A leader that was elected meanwhile may have asked the copies too early.
             self.confirm_leadership(served.log.id()).await.map(|()| highest)
         };

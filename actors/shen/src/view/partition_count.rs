@@ -1,8 +1,9 @@
-//! Passes the number of a log's partitions from one leader to the next, for appends with an idempotency key.
+//! Passes the number of a log's partitions from one leader to the next, for appends with an idempotency key and for
+//! readers.
 //!
-//! A leader accepts a number only if a quorum of the copies has it in their stored directories: two of three or more
-//! copies, and otherwise one. A new leader asks so many copies that one of these is among them. If too few answer, it
-//! asks the Obelisks. The quorum depends on no setting, because a node can miss a changed one.
+//! A leader accepts a number only if a quorum of the copies has it in their stored directories. A new leader asks so many
+//! copies that one of these is among them. If too few answer, it asks the Obelisks. The quorum depends on no setting,
+//! because a node can miss a changed one.
 
 use super::ClusterView;
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -24,7 +25,8 @@ impl NodeRequest for CountPartitions {
 
 impl ClusterView {
     /// Returns when a quorum of the partition's copies knows `wanted` partitions of the log. The result includes each
-    /// number for which this call has succeeded at an earlier leader. All nodes must support feature level 8.
+    /// number for which this call has succeeded at an earlier leader, with the same `quorum_of`. That function gets the
+    /// number of copies. All nodes must support feature level 8.
     ///
     /// # Errors
     /// `unavailable` if too few copies know the partitions; `obelisk-away`.
@@ -32,6 +34,7 @@ impl ClusterView {
         &self,
         id: PartitionId,
         wanted: u32,
+        quorum_of: fn(usize) -> usize,
     ) -> Result<u32, ApiError> {
         if self.circles.as_ref().is_some_and(|circles| circles.has_missed_move(id)) {
             self.wait_for_current_directory(OBELISK_TIMEOUT).await?;
@@ -44,21 +47,22 @@ impl ClusterView {
             None | Some([]) => directory.placement(id).map_or(&[][..], |it| &it.replicas),
             Some(earlier) => earlier,
         };
-        let quorum = if copies.len() >= 3 { 2 } else { 1 };
+        let quorum = quorum_of(copies.len());
+        let needed = if wanted == 0 { 0 } else { quorum };
         let mut answers =
             FuturesUnordered::from_iter(copies.iter().map(|it| self.count_at(*it, id.log)));
         let (mut informed, mut silent) = (0, copies.len());
-        while (informed < quorum || silent >= quorum)
+        while (informed < needed || silent >= quorum)
             && let Some(answer) = answers.next().await
         {
             let Some(count) = answer else { continue };
             highest = highest.max(count);
             (informed, silent) = (informed + usize::from(count >= wanted), silent - 1);
         }
-        if informed < quorum || !knows_wanted {
+        if informed < needed || !knows_wanted {
             let message = format!(
-                "too few copies of partition {} answer and know all partitions of the log; `pyralog status` names the \
-                 nodes that are down or reach no Obelisk",
+                "too few copies of partition {} answer and know all partitions of the log; see `pyralog status` on \
+                 their nodes",
                 id.partition.0
             );
             return Err(ApiError::new(ErrorCode::Unavailable, message));
@@ -75,7 +79,8 @@ impl ClusterView {
         self.pharaoh.pyramid_link(node)?.request(CountPartitions(log), ANSWER_TIMEOUT).await.ok()
     }
 
-    fn known_partitions(&self, log: LogNumber) -> u32 {
+    /// 0 if this node does not know the log.
+    pub(crate) fn known_partitions(&self, log: LogNumber) -> u32 {
         self.directory().log_by_number(log).map_or(0, |log| log.partitions)
     }
 

@@ -97,8 +97,8 @@ impl LogReader {
         from: ReadFrom,
         is_following: bool,
     ) -> Result<LogReader, ApiError> {
-        let ids: Vec<_> =
-            (0..log.partitions).map(|at| PartitionId::new(log.number.0, at)).collect();
+        let log = shen.records().with_all_partitions(&log).await?;
+        let ids = Vec::from_iter(log.partition_ids());
         let mut cursors = Vec::new();
         for (partition, watermarks) in (0..).zip(shen.records().offsets(&ids).await) {
             let watermarks = watermarks?;

@@ -18,7 +18,7 @@ impl LogSettings {
     pub fn later_feature(&self) -> Option<&'static str> {
         if self.has_sources() {
             Some("a log with the rules of another one")
-        } else if self.marks().next().is_some() {
+        } else if self.has_sources_or_marks() {
             Some("a log of a cluster with feature level 8")
         } else if self.has_schema_setting() {
             Some("a setting of the schema registry")

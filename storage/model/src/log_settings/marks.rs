@@ -1,10 +1,14 @@
-//! Facts about the past of a log that change how the cluster treats it. They are stored as a setting that users
-//! neither see nor set. It needs feature level 8.
+//! Facts about the past of a log that change how the cluster treats it. They are stored as settings that users
+//! neither see nor set. These need feature level 8.
 
 use super::LogSettings;
 
 /// The names of the marks, separated by commas.
-pub(super) const MARKS: &str = "pyralog.marks";
+const MARKS: &str = "pyralog.marks";
+/// The partitions of a log that every reader learns of. It is missing until the log gets more.
+const ANNOUNCED: &str = "pyralog.announced.partitions";
+/// The keys of these settings.
+pub(super) const KEYS: [&str; 2] = [MARKS, ANNOUNCED];
 
 /// A fact about the past of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +37,11 @@ impl LogMark {
 /// `None` for another key.
 pub(super) fn validate(key: &str, value: &str) -> Option<Result<(), &'static str>> {
     let is_known = |name| LogMark::ALL.iter().any(|mark| mark.name() == name);
-    (key == MARKS).then(|| value.split(',').all(is_known).then_some(()).ok_or("a list of marks"))
+    match key {
+        MARKS => Some(value.split(',').all(is_known).then_some(()).ok_or("a list of marks")),
+        ANNOUNCED => Some(value.parse::<u32>().map(drop).map_err(|_| "a number")),
+        _ => None,
+    }
 }
 
 impl LogSettings {
@@ -42,9 +50,20 @@ impl LogSettings {
         self.given.get(MARKS).is_some_and(|names| names.split(',').any(|name| name == mark.name()))
     }
 
-    /// All marks of the log.
-    pub fn marks(&self) -> impl Iterator<Item = LogMark> {
-        LogMark::ALL.into_iter().filter(|mark| self.has_mark(*mark))
+    /// Takes over the marks and the number of announced partitions.
+    pub fn copy_marks(&mut self, from: &LogSettings) {
+        let marks = from.given.iter().filter(|(key, _)| KEYS.contains(&key.as_str()));
+        self.given.extend(marks.map(|(key, value)| (key.clone(), value.clone())));
+    }
+
+    /// The number of partitions that every reader learns of. `None` if that holds for all of them.
+    pub fn announced_partitions(&self) -> Option<u32> {
+        self.given.get(ANNOUNCED)?.parse().ok()
+    }
+
+    /// Stores the number of partitions that every reader learns of.
+    pub fn set_announced_partitions(&mut self, count: u32) {
+        self.given.insert(ANNOUNCED.to_owned(), count.to_string());
     }
 
     /// Adds or removes a mark.
@@ -59,6 +78,6 @@ impl LogSettings {
 
     /// True if only feature level 8 can store these settings.
     pub fn has_sources_or_marks(&self) -> bool {
-        self.has_sources() || self.given.contains_key(MARKS)
+        self.has_sources() || KEYS.iter().any(|key| self.given.contains_key(*key))
     }
 }

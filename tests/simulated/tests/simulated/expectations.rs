@@ -11,6 +11,7 @@ mod failovers;
 mod missed_moves;
 mod moves;
 mod transactional;
+mod unknown_partitions;
 
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,

@@ -82,6 +82,28 @@ fn no_node_removes_the_last_rule_that_secures_another_one() {
 }
 
 #[test]
+fn two_nodes_do_not_remove_the_last_two_rules() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(2).start();
+        cluster.log("rides").create(&[]);
+        let admin = &cluster.as_admin();
+        let rule = |log| json!({ "principal": "User:eve", "resource": "log", "operation": "read", "name": log });
+        admin.post("/v1/rules", json!({ "add": [rule("pyramid-1"), rule("pyramid-2")] }));
+        cluster.wait_for_rules();
+        disks().set_sync_delay(&cluster.data_dir(OBELISK), 100 * MILLISECOND);
+        let delete = |node| {
+            admin.request_at(node, "POST", "/v1/rules", json!({ "delete": [rule(node)] })).status
+        };
+        let mut statuses = std::thread::scope(|scope| {
+            let requests = ["pyramid-1", "pyramid-2"].map(|node| scope.spawn(move || delete(node)));
+            requests.map(|request| request.join().unwrap())
+        });
+        statuses.sort_unstable();
+        assert_eq!(statuses, [200, 400]);
+    });
+}
+
+#[test]
 fn the_denials_of_a_deleted_user_stay() {
     simulate(|| {
         let admin = Cluster::plan().secure().start();
