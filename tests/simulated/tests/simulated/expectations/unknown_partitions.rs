@@ -13,7 +13,7 @@ const READS: [(&[&str], &str); 5] = [
     (&["sql", "SELECT text(_value) FROM rides WHERE _partition = 1", "-o", "csv"], "new"),
     (&["get", "rides", "cab"], "new"),
     (&["consume", "rides", "--until-end"], "new"),
-    (&["group", "reset", "billing", "--log=rides", "--to=end", "-o", "json"], r#""partition":1"#),
+    (&["group", "reset", "billing", "--log=rides", "--to-latest", "-o", "json"], r#""partition":1"#),
 ];
 
 fn run_at(cluster: &Cluster, node: &str, arguments: &[&str]) -> FinishedCommand {
