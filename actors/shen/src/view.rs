@@ -186,6 +186,6 @@ impl ClusterView {
     }
 }
 
-fn no_log(number: LogNumber) -> ApiError {
+pub(crate) fn no_log(number: LogNumber) -> ApiError {
     ApiError::new(ErrorCode::LogNotFound, format!("there is no log {}", number.0))
 }

@@ -117,9 +117,9 @@ pub enum SettingError {
     /// The change was made without knowledge of a split.
     #[error("the shards of the log were split meanwhile; repeat the change")]
     SplitMeanwhile,
-    /// The change was made without knowledge of added partitions.
-    #[error("the log has got more partitions meanwhile; repeat the change")]
-    GrownMeanwhile,
+    /// The change was made without knowledge of another one.
+    #[error("the settings of the log were changed meanwhile; repeat the change")]
+    ChangedMeanwhile,
     /// The change was made without knowledge of a new source.
     #[error("the log has got records of another log meanwhile; repeat the change")]
     SourceAddedMeanwhile,
@@ -276,7 +276,7 @@ impl LogSettings {
     /// Checks that a log with the settings `present` can change to these settings.
     ///
     /// # Errors
-    /// `DurabilityFixed`, `SplitMeanwhile`, `GrownMeanwhile`, `SourceAddedMeanwhile`, and the errors of `validate`.
+    /// `DurabilityFixed`, `SplitMeanwhile`, `ChangedMeanwhile`, `SourceAddedMeanwhile`, and the errors of `validate`.
     pub fn validate_change(&self, present: &LogSettings) -> Result<(), SettingError> {
         let (from, to) = (present.durability, self.durability);
         if from != to {
@@ -285,11 +285,11 @@ impl LogSettings {
         if present.first_shards().is_some_and(|first| self.first_shards() != Some(first)) {
             return Err(SettingError::SplitMeanwhile);
         }
-        if present.announced_partitions().is_some() && self.announced_partitions().is_none() {
-            return Err(SettingError::GrownMeanwhile);
-        }
         if !present.sources().all(|source| self.sources().any(|kept| kept == source)) {
             return Err(SettingError::SourceAddedMeanwhile);
+        }
+        if !self.can_succeed(present) {
+            return Err(SettingError::ChangedMeanwhile);
         }
         if present.is_tiered() && !self.is_tiered() {
             return Err(SettingError::Tiering(

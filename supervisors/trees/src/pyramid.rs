@@ -296,6 +296,7 @@ pub(crate) fn pyramid_child(
         durable_child(&durable),
         programs_child(&programs),
         shen.admin().default_replicas_child(),
+        shen.admin().announcements_child(),
         shen.admin().planner_child(),
         transactions.child(),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),

@@ -68,7 +68,9 @@ pub async fn page(
     let records = merge(&context, &mut sources).await?;
     let covered: Vec<_> = sources.iter().map(PageSource::covered).collect();
     let cursor = |bound: fn(&Range<u64>) -> u64| {
-        covered.iter().map(|range| bound(range).to_string()).collect::<Vec<_>>().join(".")
+        let offsets = Vec::from_iter(covered.iter().map(|range| bound(range).to_string()));
+        // Without the dot, the offset would also apply to partitions that are added later.
+        offsets.join(".") + if ids.len() == 1 { "." } else { "" }
     };
     let body = super::json_line(&RecordPage {
         records,
@@ -128,9 +130,14 @@ fn offsets(
     partitions: usize,
 ) -> Result<Vec<Option<u64>>, HttpError> {
     let Some(text) = text else { return Ok(vec![None; partitions]) };
-    match text.split('.').map(|offset| offset.parse().map(Some)).collect::<Result<Vec<_>, _>>() {
-        Ok(one) if one.len() == 1 => Ok(one.repeat(partitions)),
-        Ok(each) if each.len() == partitions => Ok(each),
+    let offsets = text.split_terminator('.').map(|offset| offset.parse().map(Some));
+    match offsets.collect::<Result<Vec<_>, _>>() {
+        Ok(one) if one.len() == 1 && !text.ends_with('.') => Ok(one.repeat(partitions)),
+        // The log may have got more partitions since the last page.
+        Ok(mut each) if (1..=partitions).contains(&each.len()) => {
+            each.resize(partitions, None);
+            Ok(each)
+        }
         _ => Err(HttpError::invalid(format!(
             "{name} must be one offset, or one for each of the {partitions} partitions, separated by dots"
         ))),

@@ -39,7 +39,7 @@ pub struct ReadQuery {
 /// Partitions whose first offsets are looked up at the same time.
 const LOOKUPS_AT_ONCE: usize = 16;
 /// How long the nodes may take to serve added partitions, and how often a reader looks.
-const CREATION_TIMEOUT: Duration = Duration::from_secs(30);
+const CREATION_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 pub struct PartitionCursor {
@@ -94,7 +94,10 @@ pub async fn open_added_cursors(
     let (began, from_start) = (Instant::now(), ReadQuery::default());
     loop {
         match cursors_of(context, log, partitions.clone(), &from_start).await {
-            Err(_) if began.elapsed() < CREATION_TIMEOUT => sleep(RETRY_INTERVAL).await,
+            Err(_) if began.elapsed() < CREATION_TIMEOUT => {
+                context.shen.view().log_by_number(log.number)?;
+                sleep(RETRY_INTERVAL).await;
+            }
             opened => return opened,
         }
     }

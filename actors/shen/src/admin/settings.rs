@@ -2,6 +2,7 @@
 
 use super::Administration;
 use super::logs::{MinimumOrigin, apply_on_trial};
+use crate::view::no_log;
 use futures::future::BoxFuture;
 use pyralog_directory::{Directory, DirectoryCommand, FeatureLevel, LogEntry};
 use pyralog_model::{
@@ -12,6 +13,8 @@ use std::time::Duration;
 
 /// A change of rights reaches all nodes and their open connections within this time.
 const RULES_DELAY: Duration = Duration::from_secs(1);
+/// How long this node may take to learn of another node's change.
+const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A key and its new value. `None` restores the node's default.
 type Change = (String, Option<String>);
@@ -29,12 +32,11 @@ impl Administration {
         validate_only: bool,
     ) -> BoxFuture<'_, Result<LogSettings, ApiError>> {
         Box::pin(async move {
-            let _one_at_a_time = self.altering.lock().await;
-            let log = match !changes.is_empty() && changes.iter().all(suits_internal_log) {
-                true => self.view.log_by_number(number)?,
-                false => self.changeable(number)?,
-            };
-            self.change_settings(number, log.settings.clone(), &changes, validate_only).await
+            if changes.is_empty() || !changes.iter().all(suits_internal_log) {
+                self.changeable(number)?;
+            }
+            self.change_settings(number, |present| Ok(present.clone()), &changes, validate_only)
+                .await
         })
     }
 
@@ -47,39 +49,26 @@ impl Administration {
         validate_only: bool,
     ) -> BoxFuture<'_, Result<LogSettings, ApiError>> {
         Box::pin(async move {
-            let _one_at_a_time = self.altering.lock().await;
-            let log = self.changeable(number)?;
-            let durability = log.settings.durability;
-            let mut defaults =
-                LogSettings { durability, ..self.view.settings.log_settings.clone() };
-            defaults.add_sources(log.settings.sources()).map_err(invalid_setting)?;
-            defaults.copy_marks(&log.settings);
+            self.changeable(number)?;
+            let defaults = |present: &LogSettings| {
+                let durability = present.durability;
+                let mut defaults =
+                    LogSettings { durability, ..self.view.settings.log_settings.clone() };
+                defaults.add_sources(present.sources()).map_err(invalid_setting)?;
+                defaults.copy_marks(present);
+                Ok(defaults)
+            };
             self.change_settings(number, defaults, &changes, validate_only).await
         })
     }
 
     /// Stores the current number of partitions as that before the first split, unless one is stored.
     pub(crate) async fn keep_first_shards(&self, number: LogNumber) -> Result<(), ApiError> {
-        self.update_settings(number, |log| {
-            log.settings.set_first_shards(log.settings.first_shards().unwrap_or(log.partitions));
+        self.update_settings(number, |log, settings| {
+            settings.set_first_shards(settings.first_shards().unwrap_or(log.partitions));
+            Ok(())
         })
         .await
-    }
-
-    /// Stores the settings as `update` leaves them, if it changes them.
-    pub(super) async fn update_settings(
-        &self,
-        number: LogNumber,
-        update: impl FnOnce(&mut LogEntry),
-    ) -> Result<(), ApiError> {
-        let _one_at_a_time = self.altering.lock().await;
-        let present = self.view.log_by_number(number)?;
-        let mut log = LogEntry::clone(&present);
-        update(&mut log);
-        if log.settings == present.settings {
-            return Ok(());
-        }
-        self.propose(DirectoryCommand::AlterLog { number, settings: log.settings }).await.map(drop)
     }
 
     /// Adds or removes a mark, if the feature level has marks.
@@ -89,10 +78,16 @@ impl Administration {
         mark: LogMark,
         is_set: bool,
     ) -> Result<(), ApiError> {
-        match self.stores_marks() {
-            true => self.update_settings(number, |log| log.settings.set_mark(mark, is_set)).await,
-            false => Ok(()),
+        if self.view.log_by_number(number)?.settings.has_mark(mark) == is_set
+            || !self.stores_marks()
+        {
+            return Ok(());
         }
+        self.update_settings(number, |_, settings| {
+            settings.set_mark(mark, is_set);
+            Ok(())
+        })
+        .await
     }
 
     /// Makes the readers of a log need the right to read `source`. Call it before records of `source` are copied
@@ -106,39 +101,28 @@ impl Administration {
         source: &'a str,
     ) -> BoxFuture<'a, Result<(), ApiError>> {
         Box::pin(async move {
-            let change = || self.change_for_source(name, source);
-            if change()?.is_none() {
+            let directory = self.view.hub.directory();
+            let log =
+                self.view.log(name).ok_or_else(|| ApiError::unavailable("the log for copies"))?;
+            // The sources of `source` are stored too, because it may be deleted first.
+            let mut added = directory.sources_of(source);
+            added.insert(source);
+            // The name `LOG.dead` shows its source.
+            added.retain(|other| *other != name && name.strip_suffix(".dead") != Some(*other));
+            let add = |_: &LogEntry, settings: &mut LogSettings| {
+                settings.add_sources(added.iter().copied()).map_err(invalid_setting)
+            };
+            let mut settings = log.settings.clone();
+            add(&log, &mut settings)?;
+            if settings == log.settings || directory.supported_level() < FeatureLevel::LOG_SOURCES {
                 return Ok(());
             }
-            let one_at_a_time = self.altering.lock().await;
-            if let Some(command) = change()? {
-                self.propose(command).await?;
-            }
-            drop(one_at_a_time);
+            self.update_settings(log.number, add).await?;
             if self.view.hub.directory().access().is_used() {
                 tokio::time::sleep(RULES_DELAY).await;
             }
             Ok(())
         })
-    }
-
-    /// `None` if the log needs no change. It also stores the sources of `source`, which may be deleted first.
-    fn change_for_source(
-        &self,
-        name: &str,
-        source: &str,
-    ) -> Result<Option<DirectoryCommand>, ApiError> {
-        let directory = self.view.hub.directory();
-        let log = self.view.log(name).ok_or_else(|| ApiError::unavailable("the log for copies"))?;
-        let mut added = directory.sources_of(source);
-        added.insert(source);
-        // The name `LOG.dead` shows its source.
-        added.retain(|other| *other != name && name.strip_suffix(".dead") != Some(*other));
-        let (number, mut settings) = (log.number, log.settings.clone());
-        settings.add_sources(added).map_err(invalid_setting)?;
-        let is_needed =
-            settings != log.settings && directory.supported_level() >= FeatureLevel::LOG_SOURCES;
-        Ok(is_needed.then_some(DirectoryCommand::AlterLog { number, settings }))
     }
 
     /// Stores who writes to the log `_schemas`. Pyralog's registry keeps all records, and others need compaction.
@@ -150,28 +134,59 @@ impl Administration {
         number: LogNumber,
         owner: RegistryOwner,
     ) -> Result<(), ApiError> {
-        let _one_at_a_time = self.altering.lock().await;
-        let mut settings = self.view.log_by_number(number)?.settings.clone();
-        let changes: &[_] = match (settings.registry_owner(), owner) {
-            (_, RegistryOwner::Pyralog) => {
-                &[("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")]
-            }
-            (RegistryOwner::Pyralog, _) => &[("cleanup.policy", "compact")],
-            _ => &[],
-        };
-        settings.set_registry_owner(owner);
+        let changes: &[_] =
+            match (self.view.log_by_number(number)?.settings.registry_owner(), owner) {
+                (_, RegistryOwner::Pyralog) => &[
+                    ("cleanup.policy", "delete"),
+                    ("retention.ms", "-1"),
+                    ("retention.bytes", "-1"),
+                ],
+                (RegistryOwner::Pyralog, _) => &[("cleanup.policy", "compact")],
+                _ => &[],
+            };
         let changes = Vec::from_iter(
             changes.iter().map(|(key, value)| (key.to_string(), Some(value.to_string()))),
         );
-        self.change_settings(number, settings, &changes, false).await.map(drop)
+        let with_owner = |present: &LogSettings| {
+            let mut settings = present.clone();
+            settings.set_registry_owner(owner);
+            Ok(settings)
+        };
+        self.change_settings(number, with_owner, &changes, false).await.map(drop)
     }
 
+    /// Applies `changes` to the settings that `base` derives from the present ones.
     async fn change_settings(
         &self,
         number: LogNumber,
-        mut settings: LogSettings,
+        base: impl Fn(&LogSettings) -> Result<LogSettings, ApiError> + Sync,
         changes: &[Change],
         validate_only: bool,
+    ) -> Result<LogSettings, ApiError> {
+        let update = |log: &LogEntry, settings: &mut LogSettings| {
+            *settings = self.changed(log, base(settings)?, changes)?;
+            Ok(())
+        };
+        let directory = self.view.directory();
+        let (present, settings) = self.updated(&directory, number, &update)?;
+        if !present.is_tiered() {
+            self.check_bucket_for(&settings).await?;
+        }
+        let command = DirectoryCommand::AlterLog { number, settings: settings.clone() };
+        apply_on_trial(&mut Directory::clone(&directory), &command)?;
+        if !validate_only {
+            self.update_settings(number, update).await?;
+            // The reconciler does this too, but maybe after the caller's next append.
+            self.view.registry.apply_settings(&self.view.hub);
+        }
+        Ok(settings)
+    }
+
+    fn changed(
+        &self,
+        log: &LogEntry,
+        mut settings: LogSettings,
+        changes: &[Change],
     ) -> Result<LogSettings, ApiError> {
         let defaults = &self.view.settings.log_settings;
         for (key, value) in changes {
@@ -181,29 +196,55 @@ impl Administration {
             };
             changed.map_err(invalid_setting)?;
         }
-        let log = self.view.log_by_number(number)?;
         check_iceberg_schema(&settings, log.schema.as_ref())?;
-        if !log.settings.is_tiered() {
-            self.check_bucket_for(&settings).await?;
-        }
         let given =
             changes.iter().filter_map(|(key, value)| Some((key.as_str(), value.as_deref()?)));
-        let replicas = self.view.log_by_number(number)?.replication_factor;
-        check_min_in_sync(given, replicas)?;
+        check_min_in_sync(given, log.replication_factor)?;
         let origin = match changes.iter().any(|change| is_min_in_sync(change) && change.1.is_some())
         {
             true => MinimumOrigin::Request,
             false => MinimumOrigin::NodeDefault,
         };
-        let settings = self.storable_settings(settings, replicas, origin);
-        let command = DirectoryCommand::AlterLog { number, settings: settings.clone() };
-        apply_on_trial(&mut Directory::clone(&self.view.hub.directory()), &command)?;
-        if !validate_only {
-            self.propose(command).await?;
-            // The reconciler does this too, but maybe after the caller's next append.
-            self.view.registry.apply_settings(&self.view.hub);
+        Ok(self.storable_settings(settings, log.replication_factor, origin))
+    }
+
+    /// Stores the settings as `update` leaves them. It runs again if another node has changed them meanwhile.
+    pub(super) async fn update_settings(
+        &self,
+        number: LogNumber,
+        update: impl Fn(&LogEntry, &mut LogSettings) -> Result<(), ApiError> + Sync,
+    ) -> Result<(), ApiError> {
+        let _one_at_a_time = self.altering.lock().await;
+        loop {
+            let directory = self.view.directory();
+            let (present, settings) = self.updated(&directory, number, &update)?;
+            let Err(error) = self.propose(DirectoryCommand::AlterLog { number, settings }).await
+            else {
+                return Ok(());
+            };
+            let was_outdated = error.code == ErrorCode::SettingInvalid
+                && self.view.wait_for_current_directory(DIRECTORY_TIMEOUT).await.is_ok()
+                && self.view.log_by_number(number)?.settings != *present;
+            if !was_outdated {
+                return Err(error);
+            }
         }
-        Ok(settings)
+    }
+
+    /// The settings of a log before and after `update`.
+    fn updated<'a>(
+        &self,
+        directory: &'a Directory,
+        number: LogNumber,
+        update: &impl Fn(&LogEntry, &mut LogSettings) -> Result<(), ApiError>,
+    ) -> Result<(&'a LogSettings, LogSettings), ApiError> {
+        let log = directory.log_by_number(number).ok_or_else(|| no_log(number))?;
+        let mut settings = log.settings.clone();
+        update(log, &mut settings)?;
+        if settings != log.settings && (self.stores_marks() || settings.has_sources_or_marks()) {
+            settings.succeed(&log.settings);
+        }
+        Ok((&log.settings, settings))
     }
 }
 

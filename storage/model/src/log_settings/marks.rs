@@ -7,8 +7,10 @@ use super::LogSettings;
 const MARKS: &str = "pyralog.marks";
 /// The partitions of a log that every reader learns of. It is missing until the log gets more.
 const ANNOUNCED: &str = "pyralog.announced.partitions";
+/// Counts the changes of the settings, so that a change cannot undo one that it did not know.
+const REVISION: &str = "pyralog.revision";
 /// The keys of these settings.
-pub(super) const KEYS: [&str; 2] = [MARKS, ANNOUNCED];
+pub(super) const KEYS: [&str; 3] = [MARKS, ANNOUNCED, REVISION];
 
 /// A fact about the past of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +41,7 @@ pub(super) fn validate(key: &str, value: &str) -> Option<Result<(), &'static str
     let is_known = |name| LogMark::ALL.iter().any(|mark| mark.name() == name);
     match key {
         MARKS => Some(value.split(',').all(is_known).then_some(()).ok_or("a list of marks")),
-        ANNOUNCED => Some(value.parse::<u32>().map(drop).map_err(|_| "a number")),
+        ANNOUNCED | REVISION => Some(value.parse::<u32>().map(drop).map_err(|_| "a number")),
         _ => None,
     }
 }
@@ -50,7 +52,7 @@ impl LogSettings {
         self.given.get(MARKS).is_some_and(|names| names.split(',').any(|name| name == mark.name()))
     }
 
-    /// Takes over the marks and the number of announced partitions.
+    /// Takes over the marks, the revision and the number of announced partitions.
     pub fn copy_marks(&mut self, from: &LogSettings) {
         let marks = from.given.iter().filter(|(key, _)| KEYS.contains(&key.as_str()));
         self.given.extend(marks.map(|(key, value)| (key.clone(), value.clone())));
@@ -64,6 +66,22 @@ impl LogSettings {
     /// Stores the number of partitions that every reader learns of.
     pub fn set_announced_partitions(&mut self, count: u32) {
         self.given.insert(ANNOUNCED.to_owned(), count.to_string());
+    }
+
+    /// The number of changes that were made at feature level 8 or later.
+    pub fn revision(&self) -> u32 {
+        self.given.get(REVISION).and_then(|number| number.parse().ok()).unwrap_or(0)
+    }
+
+    /// Makes these settings the successor of `present`. They can then replace no others.
+    pub fn succeed(&mut self, present: &LogSettings) {
+        self.given.insert(REVISION.to_owned(), present.revision().wrapping_add(1).to_string());
+    }
+
+    /// False if these settings were derived from earlier ones than `present`.
+    pub(super) fn can_succeed(&self, present: &LogSettings) -> bool {
+        let (own, earlier) = (self.revision(), present.revision());
+        (own, earlier) == (0, 0) || own == earlier.wrapping_add(1) || self == present
     }
 
     /// Adds or removes a mark.

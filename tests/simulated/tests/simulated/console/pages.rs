@@ -88,7 +88,7 @@ fn pages_have_each_record_once() {
         assert_eq!(places(read_pages(&log, BACKWARD).iter().rev()), places(expected.iter()));
         assert!(forward.iter().all(|record| record["value"] == "€".repeat(341)));
         for (query, cause) in [
-            ("from=1.2", "one for each"),
+            ("from=1.2.3.4.5", "one for each"),
             ("before=-1", "one offset"),
             ("partitions=0-4294967295", "at most 64"),
             ("partitions=4", "0 to 3"),

@@ -13,7 +13,10 @@ const READS: [(&[&str], &str); 5] = [
     (&["sql", "SELECT text(_value) FROM rides WHERE _partition = 1", "-o", "csv"], "new"),
     (&["get", "rides", "cab"], "new"),
     (&["consume", "rides", "--until-end"], "new"),
-    (&["group", "reset", "billing", "--log=rides", "--to-latest", "-o", "json"], r#""partition":1"#),
+    (
+        &["group", "reset", "billing", "--log=rides", "--to-latest", "-o", "json"],
+        r#""partition":1"#,
+    ),
 ];
 
 fn run_at(cluster: &Cluster, node: &str, arguments: &[&str]) -> FinishedCommand {
@@ -106,6 +109,13 @@ fn a_partition_takes_no_record_that_readers_could_miss() {
         outdated.release();
         append(cluster, "pyramid-2", 1).ok();
         assert_eq!(cluster.sql(COUNT), ["1"]);
+
+        // The cluster finishes the announcement by itself.
+        advance(10 * SECOND);
+        cluster.kill("pyramid-1");
+        cluster.stop("pyramid-2");
+        cluster.start("pyramid-2");
+        append(cluster, "pyramid-2", 1).ok();
     });
 }
 
@@ -184,5 +194,39 @@ fn a_waiting_consumer_reads_added_partitions() {
             records.contains(r#""partition":1"#) && records.contains(r#""partition":0"#),
             "{records}"
         );
+    });
+}
+
+#[test]
+fn the_next_page_has_the_first_records_of_added_partitions() {
+    simulate(|| {
+        let (cluster, _) = &start_with_single_copy();
+        append(cluster, "pyramid-1", 0).ok();
+        let first = cluster.get("/v1/logs/rides/page");
+        assert_output(add_partition(cluster, "pyramid-1"), "");
+        append(cluster, "pyramid-1", 1).ok();
+        let next = cluster.get(&format!("/v1/logs/rides/page?from={}", first["end"].text()));
+        let [record] = next["records"].items() else { panic!("{next}") };
+        assert_eq!(record["partition"], 1);
+    });
+}
+
+#[test]
+fn simultaneous_changes_of_a_log_all_take_effect() {
+    simulate(|| {
+        let cluster = &Cluster::plan().pyramids(3).start();
+        let log = cluster.log("rides").create(&[]);
+        disks().set_sync_delay(&cluster.data_dir(OBELISK), 100 * MILLISECOND);
+        let changes = ["--set=retention.ms=7654321", "--set=segment.ms=1234567", "--partitions=2"];
+        std::thread::scope(|scope| {
+            for (node, change) in cluster.pyramids().into_iter().zip(changes) {
+                scope.spawn(move || {
+                    assert_output(run_at(cluster, &node, &["log", "alter", "rides", change]), "")
+                });
+            }
+        });
+        let described = log.describe().to_string();
+        assert!(described.contains("7654321") && described.contains("1234567"), "{described}");
+        assert!(!described.contains("revision") && !described.contains("announced"), "{described}");
     });
 }
