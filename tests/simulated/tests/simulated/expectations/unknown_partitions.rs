@@ -55,9 +55,8 @@ fn start_with_single_copy() -> (Cluster, Log) {
 #[test]
 fn a_node_without_obelisks_reads_the_first_record_of_an_added_partition() {
     simulate(|| {
-        let cluster = &Cluster::plan().pyramids(3).start();
-        let log = cluster.log("rides").create(&[]);
-        let [leader, _, cut_off] = &nodes_of(&log).try_into().unwrap();
+        let (cluster, _) = &start_with_single_copy();
+        let (leader, cut_off) = ("pyramid-1", &cluster.add_pyramid());
         change_link(cluster, Network::cut, cut_off, OBELISK);
         std::thread::scope(|scope| {
             scope.spawn(|| assert_output(add_partition(cluster, leader), ""));
@@ -75,13 +74,14 @@ fn a_node_without_obelisks_reads_the_first_record_of_an_added_partition() {
 fn an_outdated_node_refuses_to_read_a_part_of_a_log() {
     simulate(|| {
         let (cluster, _) = &start_with_single_copy();
+        cluster.run(READS[4].0);
         cluster.stop("pyramid-2");
         assert_output(add_partition(cluster, "pyramid-1"), "");
         append(cluster, "pyramid-1", 1).ok();
         cluster.kill(OBELISK);
         let outdated = start_outdated(cluster, "pyramid-2");
         let cause = "has not learned of the added partitions";
-        for (read, _) in &READS[..4] {
+        for (read, _) in READS {
             assert_refusal(run_at(cluster, "pyramid-2", read), cause);
         }
         let page = || cluster.request_at("pyramid-2", "GET", "/v1/logs/rides/page", Value::Null);
@@ -90,7 +90,6 @@ fn an_outdated_node_refuses_to_read_a_part_of_a_log() {
         assert_output(run_at(cluster, "pyramid-2", &["sql", &known, "-o", "csv"]), "n\n0\n");
 
         outdated.release();
-        cluster.start(OBELISK);
         for (read, part) in READS {
             assert_output(run_at(cluster, "pyramid-2", read), part);
         }

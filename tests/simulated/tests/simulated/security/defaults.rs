@@ -86,6 +86,11 @@ fn two_nodes_do_not_remove_the_last_two_rules() {
     simulate(|| {
         let cluster = Cluster::plan().pyramids(2).start();
         cluster.log("rides").create(&[]);
+        for node in cluster.pyramids() {
+            cluster.stop(&node);
+            cluster.spawn(&node, &["--secure"]);
+            cluster.wait_ready(&node);
+        }
         let admin = &cluster.as_admin();
         let rule = |log| json!({ "principal": "User:eve", "resource": "log", "operation": "read", "name": log });
         admin.post("/v1/rules", json!({ "add": [rule("pyramid-1"), rule("pyramid-2")] }));
