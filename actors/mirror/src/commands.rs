@@ -89,7 +89,7 @@ impl Mirrors {
                 .change_mirror(MirrorCommand::SetState(name.to_owned(), state))
                 .await?;
         }
-        Ok(mirror.status().await)
+        Ok(mirror.status(None).await)
     }
 }
 

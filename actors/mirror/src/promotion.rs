@@ -73,7 +73,7 @@ impl Mirrors {
             .map(|(log, it)| (log.name.clone(), MirroredLogChange::Stage { from: it.stage, to }));
         self.node.change_logs(name, changes.collect()).await?;
         mirror.wait_until_open(&logs).await?;
-        Ok(mirror.status().await)
+        Ok(mirror.status(None).await)
     }
 }
 

@@ -6,17 +6,19 @@ use crate::mirrors::Mirrors;
 use crate::orders::{MirrorOrder, MirrorReport, PartitionReport};
 use crate::partition::OpenTransaction;
 use crate::promotion::PROMOTION_JOB;
-use crate::source::lock;
+use crate::source::{SourceMetadata, lock};
 use futures::future::join_all;
 use pyralog_api::{MirrorStatus, MirroredLogStatus, MirroredPartition};
 use pyralog_directory::{LogEntry, MirrorStage, MirrorState};
 use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
-use tokio::time::Instant;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
 
 /// After this time, a partition waits for an open transaction. It is the default timeout of Kafka's producers.
 const TRANSACTION_MS_MAX: i64 = 60_000;
+const METADATA_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What one node does for a mirror.
 #[derive(Debug)]
@@ -33,7 +35,7 @@ impl Mirrors {
     /// All mirrors, without their groups. The sources are not asked.
     pub async fn list(&self) -> Vec<MirrorStatus> {
         let mirrors = self.all();
-        join_all(Vec::from_iter(mirrors.iter().map(|mirror| mirror.status()))).await
+        join_all(Vec::from_iter(mirrors.iter().map(|mirror| mirror.status(None)))).await
     }
 
     /// One mirror, with its groups.
@@ -42,10 +44,13 @@ impl Mirrors {
     /// `mirror-not-found`.
     pub async fn status(&self, name: &str) -> Result<MirrorStatus, ApiError> {
         let mirror = self.mirror(name)?;
-        let mut status = mirror.status().await;
-        if mirror.state() == MirrorState::Running {
-            mirror.add_groups(&mut status).await;
+        if mirror.state() != MirrorState::Running {
+            return Ok(mirror.status(None).await);
         }
+        // The partitions report it if the source does not answer.
+        let source = timeout(METADATA_TIMEOUT, mirror.metadata(Duration::ZERO)).await;
+        let mut status = mirror.status(source.ok().and_then(Result::ok).as_deref()).await;
+        mirror.add_groups(&mut status).await;
         Ok(status)
     }
 
@@ -82,7 +87,8 @@ impl Mirrors {
 }
 
 impl Mirror {
-    pub(crate) async fn status(&self) -> MirrorStatus {
+    /// With the metadata of the source, the result includes the partitions that only the source has.
+    pub(crate) async fn status(&self, source: Option<&SourceMetadata>) -> MirrorStatus {
         let MirrorReport { partitions: reports, problems, errors, .. } =
             self.ask_all(MirrorOrder::Report).await;
         let mut reports: BTreeMap<PartitionId, _> =
@@ -97,6 +103,12 @@ impl Mirror {
                         reports.remove(&id).unwrap_or_else(|| self.without_leader(log, id))
                     }),
                 );
+                let topic = source.and_then(|source| source.topic(name.as_str()).ok());
+                let added = log.partitions..topic.map_or(0, |topic| topic.partitions());
+                partitions.extend(added.map(|number| MirroredPartition {
+                    state: "checking".to_owned(),
+                    ..self.named(log, PartitionId::new(log.number.0, number))
+                }));
             }
             let state = match mirrored.stage {
                 MirrorStage::Promoted { .. } => "promoted",

@@ -129,8 +129,24 @@ impl Mirror {
         }
         if response.next >= response.until && mirrored.stage.is_read_only() {
             response.not_copied = source_end.0.saturating_sub(local.high.0);
+            if request.partition + 1 == log.partitions {
+                let added = self.offsets_of_added_partitions(log).await?;
+                response.not_copied = response.not_copied.saturating_add(added);
+            }
         }
         Ok(comparison.response)
+    }
+
+    /// Counts the offsets in the partitions that only the source has.
+    async fn offsets_of_added_partitions(&self, log: &LogEntry) -> Result<u64, ApiError> {
+        let metadata = self.metadata(Duration::ZERO).await?;
+        let added = log.partitions..metadata.topic(log.name.as_str())?.partitions();
+        let ids = Vec::from_iter(added.map(|number| (log.name.to_string(), number)));
+        let starts = self.source.offsets(&metadata, ids.clone(), OffsetKind::Start).await?;
+        let ends = self.source.offsets(&metadata, ids, OffsetKind::StableEnd).await?;
+        let lengths =
+            starts.values().zip(ends.values()).map(|(start, end)| end.0.saturating_sub(start.0));
+        Ok(lengths.fold(0, u64::saturating_add))
     }
 }
 

@@ -297,6 +297,10 @@ impl ObeliskShared {
         let has_no_changes = hub.directory().last_index() == after;
         if has_no_changes && wait_ms == 0 {
             self.group.check_connected().await?;
+            // After a pause of its process, a leader assumes for a moment that the others still answer.
+            if self.group.is_leader() {
+                self.group.confirm_leadership().await?;
+            }
         } else if has_no_changes {
             let Ok(_permit) = self.follower_permits.try_acquire() else {
                 return Err(overloaded("nodes wait for changes", self.limits.followers_max));

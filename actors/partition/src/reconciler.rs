@@ -160,12 +160,13 @@ impl Actor for Reconciler {
     }
 }
 
-/// Wakes the reconciler when the directory changes, or a replica must be rebuilt.
+/// Wakes the reconciler when the directory or the state of its copy changes, or a replica must be rebuilt.
 fn watch_changes(
     arguments: ReconcilerArguments,
     reconciler: ActorRef<ReconcilerMessage>,
 ) -> impl Future<Output = ()> {
     let (mut directories, mut findings) = (arguments.hub.watch(), arguments.store.watch_findings());
+    let mut states = arguments.hub.watch_state();
     async move {
         let rebuilds_changed = async || match &arguments.replication {
             Some(replication) => replication.circles.rebuilds_changed().await,
@@ -175,6 +176,8 @@ fn watch_changes(
             let goes_on = tokio::select! {
                 changed = directories.changed() => changed.is_ok(),
                 Ok(()) = findings.changed() => true,
+                // Moved copies are deleted only while an Obelisk confirms the directory.
+                Ok(()) = states.changed() => true,
                 () = rebuilds_changed() => true,
             };
             if !goes_on || reconciler.cast(ReconcilerMessage::Reconcile).is_err() {

@@ -26,7 +26,8 @@ use datafusion::logical_expr::{Cast, Expr, LogicalPlan};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::sql::parser::Statement;
 use futures::future::try_join_all;
-use pyralog_model::ApiError;
+use pyralog_model::{ApiError, LogNumber};
+use pyralog_shen::LogMetadata;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -143,12 +144,16 @@ async fn try_plan(
         .map_err(failed)?;
     expansion::check_optimized(&optimized).map_err(failed)?;
     let scanned = scanned_partitions(&optimized).map_err(failed)?;
+    // A second plan would get the same snapshot of the transaction.
+    if shared_snapshot.as_ref().is_some_and(|it| !it.initialized())
+        && lacks_partitions(inner, &scanned.open_ended).await?
+    {
+        return Ok(None);
+    }
     session.snapshot.fix(scanned.ids, shared_snapshot.as_ref(), inner.settings.time_max).await;
     let plan = physical_plan(state, optimized).await.map_err(failed)?;
     // This follows the snapshot, because a transaction in it can have records in an added partition.
-    let (records, logs) = (inner.sources.shen.records(), scanned.open_ended);
-    let whole = try_join_all(logs.values().map(|log| records.with_all_partitions(log))).await?;
-    if logs.values().zip(whole).any(|(log, whole)| whole.partitions > log.partitions) {
+    if lacks_partitions(inner, &scanned.open_ended).await? {
         return Ok(None);
     }
     session.function_memory.finish_planning();
@@ -158,6 +163,16 @@ async fn try_plan(
     let columns = column_names::with_names(plan.schema(), names);
     let execution = QueryExecution { plan, context: state.task_ctx(), snapshot: session.snapshot };
     Ok(Some(PlannedQuery { columns, execution: Some(execution) }))
+}
+
+/// True if one of these logs has got more partitions.
+async fn lacks_partitions(
+    inner: &EngineContext,
+    logs: &BTreeMap<LogNumber, Arc<LogMetadata>>,
+) -> Result<bool, ApiError> {
+    let records = inner.sources.shen.records();
+    let whole = try_join_all(logs.values().map(|log| records.with_all_partitions(log))).await?;
+    Ok(logs.values().zip(whole).any(|(log, whole)| whole.partitions > log.partitions))
 }
 
 async fn physical_plan(

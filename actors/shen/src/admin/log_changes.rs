@@ -23,6 +23,21 @@ pub struct LogChanges {
 }
 
 impl LogChanges {
+    /// The number of separate changes.
+    fn count(&self) -> usize {
+        let LogChanges { settings, schema, partitions, replication_factor, cancel_moves } = self;
+        [
+            !settings.is_empty(),
+            schema.is_some(),
+            partitions.is_some(),
+            replication_factor.is_some(),
+            *cancel_moves,
+        ]
+        .into_iter()
+        .map(usize::from)
+        .sum()
+    }
+
     fn suit_internal_log(&self) -> bool {
         self.settings.iter().all(suits_internal_log)
             && self.schema.is_none()
@@ -51,7 +66,13 @@ impl Administration {
             }
             let altered = self.validate_changes(log, &changes).await?;
             if !validate_only {
-                self.apply_changes(log.number, changes).await?;
+                let has_several = changes.count() > 1;
+                self.apply_changes(log.number, changes).await.map_err(|mut error| {
+                    if has_several {
+                        error.message += "; some of the changes may be made and others not, which `pyralog log describe` shows";
+                    }
+                    error
+                })?;
             }
             Ok(altered)
         })

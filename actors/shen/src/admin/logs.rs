@@ -250,7 +250,8 @@ impl Administration {
             self.view.hub.directory().check(&command)?;
             self.check_partitions(total)?;
             let copies = Copies::Exactly(log.replication_factor);
-            let new = NewPartitions { count: total - log.partitions, copies, chosen: nodes };
+            let new =
+                NewPartitions { count: total - log.partitions, copies, chosen: nodes.clone() };
             let command = self.placed(command, new).await?;
             self.view.hub.directory().check(&command)?;
             let moves_keys = self.check_moved_keys(number, &log.settings).await?;
@@ -264,7 +265,16 @@ impl Administration {
             if moves_keys {
                 self.set_mark(number, LogMark::AddedPartitions, true).await?;
             }
-            self.propose(command).await?;
+            if let Err(error) = self.propose(command).await {
+                // The placement does not fit if another request has added partitions meanwhile.
+                let was_outdated = error.code == ErrorCode::ReplicationInvalid
+                    && self.view.wait_for_current_directory(DIRECTORY_COPY_TIMEOUT).await.is_ok()
+                    && self.view.known_partitions(number) != log.partitions;
+                return match was_outdated {
+                    true => self.add_partitions_on(number, total, nodes, false).await,
+                    false => Err(error),
+                };
+            }
             if announces {
                 self.finish_announcement(number, total).await?;
             }

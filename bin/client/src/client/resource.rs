@@ -33,7 +33,11 @@ impl Resource {
     /// Returns true if the failure means that the object does not exist.
     fn is_missing(self, failure: &Failure) -> bool {
         match self {
-            Resource::Log => failure.status == FailureStatus::NotFound && !failure.has_help(),
+            Resource::Log => {
+                failure.status == FailureStatus::NotFound
+                    && !failure.has_help()
+                    && failure.code != Some(ErrorCode::PartitionNotFound)
+            }
             Resource::Group => failure.code == Some(ErrorCode::GroupNotFound),
             Resource::Counter => failure.status == FailureStatus::NotFound,
         }

@@ -9,8 +9,8 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// Timeout of all steps, long enough for a busy machine.
-const DEADLINE: Duration = Duration::from_secs(60);
+/// Timeout of all steps, long enough for a busy machine. The demo of a cluster can need a minute to start there.
+const DEADLINE: Duration = Duration::from_secs(300);
 const POLL: Duration = Duration::from_millis(5);
 
 /// A `pyralog` command without the `PYRALOG_*` variables of the test environment.
@@ -186,8 +186,10 @@ impl Drop for TestNode {
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
-            let log = std::fs::read(self.home.path().join("stderr")).unwrap_or_default();
-            let _ = std::io::stderr().write_all(&log);
+            for name in ["stdout", "stderr"] {
+                let log = std::fs::read(self.home.path().join(name)).unwrap_or_default();
+                eprintln!("{name} of the node:\n{}", String::from_utf8_lossy(&log));
+            }
         }
     }
 }

@@ -74,6 +74,26 @@ fn moves_stop_no_partition_while_a_controller_reaches_no_obelisk() {
 }
 
 #[test]
+fn a_node_deletes_its_moved_copy_when_it_reaches_an_obelisk_again() {
+    simulate(|| {
+        let cluster = &Cluster::plan().pyramids(3).start();
+        let log = cluster.log("rides").create(&[]);
+        append(cluster, "pyramid-1", "rides", 0);
+        change_link(cluster, Network::cut, "pyramid-3", OBELISK);
+        advance(30 * SECOND);
+        reassign(&log, 0..1, &[broker_id(cluster, "pyramid-1")], "pyramid-1");
+        eventually("the move", || nodes_of(&log), |nodes| *nodes == ["pyramid-1"]);
+        advance(30 * SECOND);
+        let deletions =
+            || cluster.log_of("pyramid-3").matches("deleted a copy that has moved").count();
+        assert_eq!(deletions(), 0);
+        change_link(cluster, Network::mend, "pyramid-3", OBELISK);
+        advance(10 * SECOND);
+        assert_eq!(deletions(), 1);
+    });
+}
+
+#[test]
 fn a_node_returns_to_the_obelisks_during_steady_changes_beside_a_slow_neighbour() {
     simulate(|| {
         let cluster = &Cluster::plan().pyramids(3).start();

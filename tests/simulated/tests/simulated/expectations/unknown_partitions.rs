@@ -56,7 +56,9 @@ fn start_with_single_copy() -> (Cluster, Log) {
 fn a_node_without_obelisks_reads_the_first_record_of_an_added_partition() {
     simulate(|| {
         let (cluster, _) = &start_with_single_copy();
-        let (leader, cut_off) = ("pyramid-1", &cluster.add_pyramid());
+        let (leader, cut_off) = ("pyramid-1", "pyramid-2");
+        // The node must not get the new partition, because then it would know it.
+        cluster.run(&["node", "drain", cut_off]);
         change_link(cluster, Network::cut, cut_off, OBELISK);
         std::thread::scope(|scope| {
             scope.spawn(|| assert_output(add_partition(cluster, leader), ""));
@@ -227,5 +229,24 @@ fn simultaneous_changes_of_a_log_all_take_effect() {
         let described = log.describe().to_string();
         assert!(described.contains("7654321") && described.contains("1234567"), "{described}");
         assert!(!described.contains("revision") && !described.contains("announced"), "{described}");
+    });
+}
+
+#[test]
+fn the_larger_of_two_simultaneous_additions_succeeds() {
+    simulate(|| {
+        let (cluster, log) = &start_with_single_copy();
+        disks().set_sync_delay(&cluster.data_dir(OBELISK), 100 * MILLISECOND);
+        std::thread::scope(|scope| {
+            scope.spawn(|| add_partition(cluster, "pyramid-1"));
+            advance(50 * MILLISECOND);
+            assert_output(
+                run_at(cluster, "pyramid-2", &["log", "alter", "rides", "--partitions=5"]),
+                "",
+            );
+        });
+        assert_eq!(log.partitions().len(), 5);
+        let missing = cluster.refused(&["consume", "rides", "--partition=5"]);
+        assert!(missing.contains("0 to 4") && !missing.contains("log create"), "{missing}");
     });
 }

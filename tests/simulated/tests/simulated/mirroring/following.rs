@@ -88,3 +88,26 @@ fn a_deleted_topic_delays_no_other_one() {
         assert!(log("gone")["error"].is_object() || log("gone")["error"].is_string(), "{report}");
     });
 }
+
+#[test]
+fn status_and_verify_count_the_partitions_that_only_the_source_has() {
+    simulate(|| {
+        let old = source_with(&["orders"], 0..3);
+        let new = Mirror::start(bootstrap(&old));
+        new.mirror("create");
+        new.mirror("status --wait");
+        let grow = |total: i32| {
+            old.run(&["log", "alter", "orders", &format!("--partitions={total}")]);
+            old.producer().send_values("orders", total - 1, ["a", "b"]).unwrap();
+        };
+        grow(2);
+        let status = new.get("/v1/mirrors/old");
+        assert!(status["logs"][0]["lag"].is_null(), "{status}");
+        new.mirror("status --wait");
+        new.mirror("pause");
+        grow(3);
+        let report: Value = serde_json::from_str(&new.mirror("verify -ojson")).unwrap();
+        let log = &report["logs"][0];
+        assert_eq!((log["equal"].number(), log["not_copied"].number()), (5, 2));
+    });
+}
