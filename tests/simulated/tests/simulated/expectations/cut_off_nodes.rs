@@ -188,3 +188,30 @@ fn an_obelisk_without_a_majority_does_not_keep_its_pyramid_outdated() {
         eventually("the rule", || get("/v1/rules"), |rules| rules.contains("salaries"));
     });
 }
+
+#[test]
+fn a_lone_leader_of_the_obelisks_confirms_no_directory_after_a_pause() {
+    simulate(|| {
+        let cluster = &Cluster::plan().pyramids(3).prepare();
+        let [first, second, observer] = &<[String; 3]>::try_from(cluster.pyramids()).unwrap();
+        for node in [first, second] {
+            cluster.change_node(node, |plan| NodePlan { role: Role::Both, ..plan });
+        }
+        cluster.start_all();
+        for node in [first, second] {
+            cluster.run_retrying(&["obelisk", "add", node]);
+        }
+        for node in [first, second] {
+            cluster.kill(node);
+        }
+        advance(30 * SECOND);
+        for _ in 0..10 {
+            cluster.pause(OBELISK);
+            advance(150 * MILLISECOND);
+            cluster.resume(OBELISK);
+            advance(SECOND);
+            let status = cluster.request_at(observer, "GET", "/v1/status", Value::Null).ok();
+            assert!(status["directory_copy"].text().starts_with("waiting"), "{status}");
+        }
+    });
+}
