@@ -4,7 +4,7 @@
 mod avro_reader;
 mod events;
 mod iceberg_reader;
-mod session;
+pub mod session;
 
 mod column_files;
 mod iceberg;

@@ -1,6 +1,7 @@
 //! Reads of a whole log at a node that does not know all of its partitions, or that began before some were added.
 
 use super::{change_link, hold_directory, move_to, nodes_of, start_outdated};
+use crate::analytics::session::Session;
 use pyralog_simulated::*;
 use pyralog_tests::binary::FinishedCommand;
 use pyralog_tests::http;
@@ -248,5 +249,24 @@ fn the_larger_of_two_simultaneous_additions_succeeds() {
         assert_eq!(log.partitions().len(), 5);
         let missing = cluster.refused(&["consume", "rides", "--partition=5"]);
         assert!(missing.contains("0 to 4") && !missing.contains("log create"), "{missing}");
+    });
+}
+
+#[test]
+fn the_snapshot_of_a_transaction_has_the_partitions_that_its_node_has_missed() {
+    simulate(|| {
+        let (cluster, _) = &start_with_single_copy();
+        cluster.stop("pyramid-2");
+        assert_output(add_partition(cluster, "pyramid-1"), "");
+        append(cluster, "pyramid-1", 1).ok();
+        cluster.kill(OBELISK);
+        let outdated = start_outdated(cluster, "pyramid-2");
+        let mut session = Session::open(cluster, "pyramid-2");
+        session.rows("BEGIN ISOLATION LEVEL REPEATABLE READ");
+        std::thread::scope(|scope| {
+            scope.spawn(|| assert_eq!(session.rows(COUNT), ["1"]));
+            advance(SECOND);
+            outdated.release();
+        });
     });
 }
