@@ -228,9 +228,14 @@ fn promote(target: &MirrorTarget, request: PromoteMirrorRequest) -> Result<(), F
 /// Ends early if a partition has stopped or the mirror does not run. Each line says what it waits for.
 async fn wait_until_current(client: &ApiClient, name: &str) -> Result<(), Failure> {
     let (mut current_rounds, mut ends, mut progress_at) = (0, Vec::new(), Instant::now());
-    let mut first_ends = BTreeMap::new();
+    let (mut first_ends, mut asks_source) = (BTreeMap::new(), false);
     loop {
-        let status = summary_of(client, name).await?;
+        // Only the whole status has the partitions that the source has just added.
+        asks_source |= current_rounds > 0;
+        let status = match asks_source {
+            true => client.get(&path_of(name)).await?,
+            false => summary_of(client, name).await?,
+        };
         let mut is_current = status.logs.iter().all(|log| log.state != "creating");
         for partition in &status.partitions {
             // A busy source may always have an open transaction. Those that began after this command do not count.
