@@ -188,7 +188,7 @@ impl Drop for TestNode {
         if std::thread::panicking() {
             for name in ["stdout", "stderr"] {
                 let log = std::fs::read(self.home.path().join(name)).unwrap_or_default();
-                eprintln!("{name} of the node:\n{}", String::from_utf8_lossy(&log));
+                let _ = std::io::stderr().write_all(&log);
             }
         }
     }
