@@ -80,6 +80,22 @@ impl Envelope {
         Envelope::encode(BodyFormat::Json, value)
     }
 
+    /// Like `encode`, and refuses a reply of which JSON would turn a part into null. The error says that the actor has run.
+    pub(crate) fn encode_reply<T: Serialize>(
+        format: BodyFormat,
+        value: &T,
+    ) -> Result<Envelope, ApiError> {
+        let encoded = match format == BodyFormat::Json && ambiguous_nulls(format, value) > 0 {
+            true => Err(LOST_NULL.to_owned()),
+            false => Envelope::encode(format, value).map_err(|error| error.message),
+        };
+        encoded.map_err(|cause| {
+            invalid(format!(
+                "the actor has handled the message, but its reply cannot be sent: {cause}"
+            ))
+        })
+    }
+
     /// Decodes the value.
     ///
     /// # Errors

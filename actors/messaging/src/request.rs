@@ -114,7 +114,7 @@ impl<A: Serialize> ReplySender<A> {
             // The caller may have stopped waiting.
             ReplyRoute::Typed { caller: Some(caller), .. } => drop(caller.send(result)),
             ReplyRoute::Encoded(format, reply) if reply.is_awaited() => {
-                reply.send(result.and_then(|value| Envelope::encode(format, &value)));
+                reply.send(result.and_then(|value| Envelope::encode_reply(format, &value)));
             }
             ReplyRoute::Port(Some(port)) => match result {
                 Ok(reply) => drop(port.send(reply)),

@@ -96,6 +96,22 @@ async fn a_caller_with_other_types_is_understood_or_refused() {
 }
 
 #[pyralog_scheduler::test]
+async fn a_reply_that_json_would_change_is_refused() {
+    let reply_in_json = async |value| {
+        let message = crate::Envelope::encode(crate::BodyFormat::Json, &()).unwrap();
+        let (delivery, replied) = crate::Delivery::detached(message);
+        ActorRequest::<(), Option<Option<f64>>>::decode(delivery).unwrap().reply.send(value);
+        replied.await.unwrap().map(|reply| reply.body)
+    };
+    assert_eq!(reply_in_json(None).await.unwrap(), b"null");
+    assert_eq!(reply_in_json(Some(Some(1.5))).await.unwrap(), b"1.5");
+    for value in [Some(None), Some(Some(f64::NAN))] {
+        let message = reply_in_json(value).await.unwrap_err().message;
+        assert!(message.contains("has handled") && message.contains("as `None`"), "{message}");
+    }
+}
+
+#[pyralog_scheduler::test]
 async fn a_version_of_a_type_with_swapped_fields_is_understood() {
     mod old {
         #[derive(serde::Serialize)]
