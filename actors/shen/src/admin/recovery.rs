@@ -9,6 +9,7 @@
 
 use super::Administration;
 use super::replicas::PARTITIONS_PER_COMMAND;
+use crate::Records;
 use crate::view::{LEADER_CHECK_INTERVAL, LogMetadata, PartitionReplicas, ReplicaState};
 use futures::future::BoxFuture;
 use pyralog_directory::{
@@ -26,6 +27,8 @@ use tokio::time::{Instant, sleep, timeout};
 /// A partition whose nodes are up can be recovered after this time without a leader. A failover takes
 /// a small part of it.
 const LEADERLESS_TIME: Duration = Duration::from_secs(5);
+/// A node that has lost the majority of its circle gives up its partitions within this time.
+const RESIGNATION_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a recovery waits until this node serves the partitions. They start in any case.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -114,7 +117,6 @@ impl Administration {
         log: Option<LogNumber>,
     ) -> BoxFuture<'_, Result<Vec<RecoverablePartition>, ApiError>> {
         Box::pin(async move {
-            let up = self.answering_pyramids().await;
             let directory = self.view.hub.directory();
             let here = self.view.own_copies(log).offsets.into_iter().map(|(id, _)| id);
             let lost = self
@@ -123,9 +125,13 @@ impl Administration {
                 .into_iter()
                 .filter(|id| log.is_none_or(|log| id.log == log) && self.is_from_backup(*id));
             let replicated = here.chain(lost).filter(|id| is_replicated(&directory, *id));
-            let (stuck, others): (BTreeSet<_>, BTreeSet<_>) = replicated.partition(|id| {
-                self.waits_for_lost_nodes(*id, &up) || self.view.is_ahead_of_leader(*id)
-            });
+            let replicated = Vec::from_iter(replicated);
+            self.wait_for_certain_leaders(replicated.clone()).await;
+            let up = self.answering_pyramids().await;
+            let (stuck, others): (BTreeSet<_>, BTreeSet<_>) =
+                replicated.into_iter().partition(|id| {
+                    self.waits_for_lost_nodes(*id, &up) || self.view.is_ahead_of_leader(*id)
+                });
             let leaderless = self.staying_without_leader(others, &up).await;
             let is_recoverable = |id: PartitionId| {
                 let is_still_stuck =
@@ -202,6 +208,33 @@ impl Administration {
         nodes.is_stuck(&directory, self.view.node(), up)
     }
 
+    /// Waits until each of the partitions has a leader that its other copies confirm, or none that is up.
+    async fn wait_for_certain_leaders(&self, mut ids: Vec<PartitionId>) {
+        let records = Records { is_for_all_nodes: true, ..self.records.clone() };
+        let certain = async {
+            loop {
+                let up = self.answering_pyramids().await;
+                ids.retain(|id| self.has_leader_among(*id, &up));
+                let mut unconfirmed = Vec::new();
+                for asked in ids.chunks(PARTITIONS_PER_COMMAND) {
+                    let views = asked.iter().zip(records.partitions(asked).await);
+                    unconfirmed.extend(views.filter(|(_, view)| view.is_err()).map(|(id, _)| *id));
+                }
+                if unconfirmed.is_empty() {
+                    break;
+                }
+                ids = unconfirmed;
+                sleep(LEADER_CHECK_INTERVAL).await;
+            }
+        };
+        let _ = timeout(RESIGNATION_TIMEOUT, certain).await;
+    }
+
+    fn has_leader_among(&self, id: PartitionId, nodes: &BTreeSet<NodeNumber>) -> bool {
+        let leader = self.view.partition_copies(id).and_then(|copies| copies.leader);
+        leader.is_some_and(|leader| nodes.contains(&leader))
+    }
+
     /// Those of the partitions that get no leader within [`LEADERLESS_TIME`].
     async fn staying_without_leader(
         &self,
@@ -210,8 +243,7 @@ impl Administration {
     ) -> BTreeSet<PartitionId> {
         let deadline = Instant::now() + LEADERLESS_TIME;
         loop {
-            let leader = |id: &PartitionId| self.view.partition_copies(*id)?.leader;
-            ids.retain(|id| leader(id).is_none_or(|leader| !up.contains(&leader)));
+            ids.retain(|id| !self.has_leader_among(*id, up));
             if ids.is_empty() || Instant::now() >= deadline {
                 break;
             }

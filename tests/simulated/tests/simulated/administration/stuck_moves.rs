@@ -140,14 +140,13 @@ fn a_partition_without_a_leader_is_recovered_although_most_of_its_nodes_are_up()
         run(cluster.http(0), &["log", "create", "rides"]);
         wait_for_nodes(cluster.http(0), "rides", &[0, 1, 2]);
         append(&cluster, "rides", "before");
+        let asked = std::time::Instant::now();
+        let printed = run(cluster.http(1), &["node", "recover", "pyramid-2"]);
+        assert!(asked.elapsed() < Duration::from_secs(2), "{printed}");
         // A restored node does not vote until both others have answered.
         [2, 1].into_iter().for_each(|at| cluster.kill(at).unwrap());
         cluster.spawn_restored(1).unwrap();
         wait_for_status(cluster.http(0), "node pyramid-2: it");
-        // The last leader counts until its node notices that the circle has no majority, which can take ten seconds.
-        let has_no_leader =
-            || describe(cluster.http(0), "rides")["partitions"][0]["leader"].is_null();
-        assert!(wait::holds(EVENTUALLY, has_no_leader));
         let printed = run(cluster.http(0), &["node", "recover", "pyramid-1", "--accept-data-loss"]);
         assert!(printed.contains("now has the only copy of 1 partition"), "{printed}");
         append(&cluster, "rides", "after");
