@@ -184,8 +184,9 @@ fn a_node_that_has_missed_a_restore_takes_no_queue() {
         cluster.pause(OBELISK);
         let outdated = start_outdated(&cluster, &host);
         let take_there = || format!("{:?}", group.at(&host).try_take(1, Duration::ZERO));
-        let has_answered = |text: &String| text.contains("records") || text.contains("deleted");
-        eventually("the old node", take_there, has_answered);
+        let has_answered = |text: &String| text.contains("receipt") || text.contains("deleted");
+        let answer = eventually("the old node", take_there, has_answered);
+        assert!(answer.contains("deleted"), "{answer}");
         outdated.release();
         cluster.resume(OBELISK);
         cluster.run_retrying(&["group", "alter", "g", "--attempts=6"]);
