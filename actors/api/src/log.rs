@@ -10,6 +10,9 @@ use std::collections::BTreeMap;
 pub struct LogList {
     /// Sorted by name.
     pub logs: Vec<LogSummary>,
+    /// Says so if the list may be outdated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A log in a [`LogList`].
@@ -169,7 +172,7 @@ pub struct LogDescription {
     pub incomplete_copies: u64,
     /// The values of all settings.
     pub settings: Vec<SettingRow>,
-    /// The settings that have no effect.
+    /// The settings that have no effect, and whether the description may be outdated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// The columns that SQL reads from the values.

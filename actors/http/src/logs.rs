@@ -29,8 +29,9 @@ impl Listing for LogList {
 
 /// `GET /v1/logs`.
 pub async fn list(WithLogs(context): WithLogs) -> VisibleList<LogList> {
+    let warnings = Vec::from_iter(context.shen.view().refresh_directory().await);
     let logs = context.shen.view().logs().iter().map(|log| summary(log)).collect();
-    VisibleList::new(&context.caller, LogList { logs })
+    VisibleList::new(&context.caller, LogList { logs, warnings })
 }
 
 impl NeedsRights for CreateLogRequest {
@@ -77,7 +78,10 @@ pub async fn describe(
     WithLogs(context): WithLogs,
     PathName(name): PathName,
 ) -> Result<Json<LogDescription>, HttpError> {
-    Ok(Json(description(&context, &*find_log(&context.shen, &name)?).await))
+    let outdated = context.shen.view().refresh_directory().await;
+    let mut log = description(&context, &*find_log(&context.shen, &name)?).await;
+    log.warnings.extend(outdated);
+    Ok(Json(log))
 }
 
 /// `PATCH /v1/logs/{name}`: alters settings, columns, and the numbers of partitions and copies.

@@ -137,7 +137,12 @@ impl BatchReader {
         let is_hidden = is_aborted || header.is_control();
         let has_removals =
             base > position || !is_hidden && header.records() < header.offset_count();
-        if !is_hidden && header.records() > 0 {
+        if header.records() == 0 && header.has_key_session() && base >= position {
+            // Compaction has left the header, so that a repeat is not stored again.
+            self.read.batches.extend(covering(self.stored_end..base, UNKNOWN_EPOCH)?);
+            self.read.batches.push(as_mirrored(&header, &batch, header.leader_epoch));
+            self.stored_end = end;
+        } else if !is_hidden && header.records() > 0 {
             let summary =
                 validate_records(&header, &batch, BATCH_RECORDS_BYTES_MAX).map_err(|error| {
                     match error {

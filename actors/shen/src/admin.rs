@@ -5,6 +5,7 @@
 //!
 //! The operations return boxed futures. Each crate that calls an `async fn` would compile it again.
 
+mod exclusion;
 mod id_blocks;
 mod log_changes;
 mod logs;

@@ -31,6 +31,9 @@ use pyralog_pharaoh::{DirectoryCopyState, DirectoryHub, Pharaoh};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// How long a description of logs waits for the Obelisks.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The read-only view of the cluster from this node. Clones share everything.
 #[derive(Debug, Clone)]
 pub struct ClusterView {
@@ -183,6 +186,17 @@ impl ClusterView {
     /// No majority of the Obelisks answers in time.
     pub async fn wait_for_current_directory(&self, timeout: Duration) -> Result<(), ApiError> {
         self.pharaoh.wait_for_current_directory(timeout).await
+    }
+
+    /// Like `wait_for_current_directory`, for a description that is useful during an outage too. After a failure it
+    /// returns the warning for that description.
+    pub async fn refresh_directory(&self) -> Option<String> {
+        let current = self.wait_for_current_directory(REFRESH_TIMEOUT).await;
+        current.err().map(|_| {
+            "no Obelisk confirms this node's copy of the directory, so logs, partitions and settings may have changed; \
+             see `pyralog status`"
+                .to_owned()
+        })
     }
 }
 

@@ -8,6 +8,9 @@ use thiserror::Error;
 #[error("malformed message: {0}")]
 pub struct MalformedMessage(pub &'static str);
 
+/// The tag of an empty field in Fetch with which a mirror asks for the batches that have an idempotency key and no records.
+/// Kafka's own tags are far below, and its brokers ignore unknown ones.
+pub const EMPTIED_KEYS_TAG: u32 = 20_569;
 /// The longest string in bytes. The encoding of the older versions allows no more.
 const STRING_BYTES_MAX: i64 = i16::MAX as i64;
 
@@ -156,6 +159,12 @@ impl<'a> WireReader<'a> {
     /// Skips the tagged fields of a structure and returns their number.
     #[inline]
     pub fn skip_tagged_fields(&mut self) -> Result<usize, MalformedMessage> {
+        self.read_tags(drop)
+    }
+
+    /// Like `skip_tagged_fields`, and passes each tag to `found`.
+    #[inline]
+    pub fn read_tags(&mut self, mut found: impl FnMut(u32)) -> Result<usize, MalformedMessage> {
         if !self.compact {
             return Ok(0);
         }
@@ -164,7 +173,7 @@ impl<'a> WireReader<'a> {
             return Err(MalformedMessage("more tagged fields than bytes"));
         }
         for _ in 0..count {
-            self.unsigned_varint()?;
+            found(self.unsigned_varint()?);
             let length = self.unsigned_varint()? as usize;
             self.take(length)?;
         }

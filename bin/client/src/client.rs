@@ -114,7 +114,7 @@ impl ApiClient {
         self.servers.rotate_left(1);
     }
 
-    /// The same client without a time limit for responses. The caller must have its own.
+    /// The same client without a time limit for the responses of a server that is alive.
     pub fn without_timeout(&self) -> ApiClient {
         ApiClient { response_timeout: Duration::MAX, ..self.clone() }
     }
@@ -163,35 +163,32 @@ impl ApiClient {
         path: &str,
         body: RequestBody,
     ) -> Result<ResponseLines, Failure> {
-        let response = self.send(method, path, body).await?;
-        Ok(ResponseLines::new(success_response(response).await?.into_body()))
+        let (server, response) = self.send(method, path, body).await?;
+        Ok(ResponseLines::new(server, response.into_body()))
     }
 
-    /// Like `stream`, and passes the response to `read`. Fails when the server stops answering other requests.
-    /// Silence alone does not show that, because a quota or a slow network also delays a response.
-    pub async fn stream_while_alive<T>(
+    /// Waits for `future`, and fails when the first server stops answering other requests.
+    /// Silence alone does not show that, because a quota, a long query or an idle log also delays a response.
+    async fn while_alive<T>(
         &self,
-        method: Method,
-        path: &str,
-        body: RequestBody,
-        read: impl AsyncFnOnce(ResponseLines) -> Result<T, Failure>,
+        future: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        let (server, sender) = connect_to_first(&self.servers, self.ca_pem()).await?;
-        let exchange = async {
-            let response = self.send_to(server, sender, method, path, body).await?;
-            read(ResponseLines::new(success_response(response).await?.into_body())).await
+        let probe = async || {
+            let (_, sender) = connect_to_first(&self.servers, self.ca_pem()).await?;
+            self.send_on(sender, Method::GET, "/livez", empty_body()).await
         };
-        let prober = ApiClient { servers: vec![server.clone()], ..self.clone() };
         let silence = async {
             loop {
                 tokio::time::sleep(PROBE_INTERVAL).await;
-                let probe = prober.send(Method::GET, "/livez", empty_body());
-                if !matches!(tokio::time::timeout(PROBE_INTERVAL, probe).await, Ok(Ok(_))) {
-                    return format!("{server} does not answer; the outcome is unknown");
+                if !matches!(
+                    tokio::time::timeout(PROBE_INTERVAL, Box::pin(probe())).await,
+                    Ok(Ok(_))
+                ) {
+                    return format!("{} does not answer; the outcome is unknown", self.servers[0]);
                 }
             }
         };
-        match select(pin!(exchange), pin!(silence)).await {
+        match select(pin!(future), pin!(silence)).await {
             Either::Left((result, _)) => result,
             Either::Right((message, _)) => Err(Failure::new(FailureStatus::Retryable, message)),
         }
@@ -204,8 +201,8 @@ impl ApiClient {
         body: RequestBody,
     ) -> Result<T, Failure> {
         let exchange = async {
-            let response = success_response(self.send(method, path, body).await?).await?;
-            read_body(response).await
+            let (server, response) = self.send(method, path, body).await?;
+            server.while_alive(read_body(response)).await
         };
         let bytes =
             tokio::time::timeout(self.response_timeout, exchange).await.map_err(|_| {
@@ -219,25 +216,30 @@ impl ApiClient {
         })
     }
 
+    /// Returns a client of the server that has answered, and its successful response.
     async fn send(
         &self,
         method: Method,
         path: &str,
         body: RequestBody,
-    ) -> Result<Response<Incoming>, Failure> {
-        let (server, sender) = connect_to_first(&self.servers, self.ca_pem()).await?;
-        self.send_to(server, sender, method, path, body).await
+    ) -> Result<(ApiClient, Response<Incoming>), Failure> {
+        let (address, sender) = connect_to_first(&self.servers, self.ca_pem()).await?;
+        let server = ApiClient { servers: vec![address.clone()], ..self.clone() };
+        let exchange =
+            async { success_response(server.send_on(sender, method, path, body).await?).await };
+        let response = server.while_alive(exchange).await?;
+        Ok((server, response))
     }
 
-    async fn send_to(
+    /// `sender` is a connection to the first server.
+    async fn send_on(
         &self,
-        server: &ServerAddress,
         mut sender: SendRequest<RequestBody>,
         method: Method,
         path: &str,
         body: RequestBody,
     ) -> Result<Response<Incoming>, Failure> {
-        let mut request = Request::builder();
+        let (server, mut request) = (&self.servers[0], Request::builder());
         if let Some(value) = &self.authorization {
             request = request.header(AUTHORIZATION, value);
         }

@@ -143,6 +143,7 @@ pub fn run(command: LogCommand) -> Result<(), Failure> {
         }
         LogCommand::List { internal, api } => {
             let mut list: LogList = block_on(api.client()?.get("/v1/logs"))?;
+            note_warnings(&list.warnings);
             list.logs.retain(|log| internal || !log.internal);
             api.print(&list.logs, || match list.logs.as_slice() {
                 [] => "no logs; `pyralog log create NAME` creates one".to_owned(),
@@ -153,8 +154,8 @@ pub fn run(command: LogCommand) -> Result<(), Failure> {
             })
         }
         LogCommand::Describe { name, api } => {
-            let log = api.client()?.get_one(Resource::Log, &name)?;
-            note_warnings(&log);
+            let log: LogDescription = api.client()?.get_one(Resource::Log, &name)?;
+            note_warnings(&log.warnings);
             api.print(&log, || describe(&log))
         }
         LogCommand::Alter(arguments) => alter(arguments),
@@ -192,15 +193,15 @@ fn create(api: &ApiFlags, request: &CreateLogRequest) -> Result<(), Failure> {
     let patient = client.without_timeout();
     let created = with_progress(&client, &request.name, patient.post("/v1/logs", request));
     let log: LogDescription = block_on(created).map(note_omitted_fields).map_err(explained)?;
-    note_warnings(&log);
+    note_warnings(&log.warnings);
     api.print(&log, || {
         let partitions = format_count(log.summary.partition_count.into(), "partition");
         format!("created {} with {partitions}", log.summary.name)
     })
 }
 
-fn note_warnings(log: &LogDescription) {
-    log.warnings.iter().for_each(|it| print_note(&format!("warning: {}", escape_control(it))));
+fn note_warnings(warnings: &[String]) {
+    warnings.iter().for_each(|it| print_note(&format!("warning: {}", escape_control(it))));
 }
 
 fn note_omitted_fields<T>(NewLog { log, omitted_fields }: NewLog<T>) -> T {
@@ -241,7 +242,7 @@ fn alter(arguments: AlterArguments) -> Result<(), Failure> {
     let patient = client.without_timeout();
     let altered = with_progress(&client, &name, patient.patch(&path, &request));
     let log: LogDescription = client.run(Resource::Log, &name, altered).map_err(explained)?;
-    note_warnings(&log);
+    note_warnings(&log.warnings);
     api.print(&log, || describe_changes(&request, &log))
 }
 

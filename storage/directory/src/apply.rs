@@ -159,7 +159,7 @@ impl Directory {
                 .access
                 .check(changes)
                 .and(self.check_revocations(changes))
-                .and_then(|()| match self.level() >= FeatureLevel::LAST_RULE {
+                .and_then(|()| match self.level() >= FeatureLevel::CHECKED_CHANGES {
                     true => self.check_opens_no_node(changes),
                     false => Ok(()),
                 })

@@ -104,10 +104,12 @@ impl FeatureLevel {
     pub const PEER_DIRECTORY: FeatureLevel = FeatureLevel(8);
     /// The level from which added partitions are announced before they take records.
     pub const ANNOUNCED_PARTITIONS: FeatureLevel = FeatureLevel(8);
-    /// The level from which the directory itself keeps the last rule that secures a node.
-    pub const LAST_RULE: FeatureLevel = FeatureLevel(8);
+    /// The level from which the directory itself refuses outdated settings, and keeps the last rule that secures a node.
+    pub const CHECKED_CHANGES: FeatureLevel = FeatureLevel(8);
     /// The level that lets a running mirror accept the ids of other schemas.
     pub const OTHER_SCHEMAS: FeatureLevel = FeatureLevel(8);
+    /// The level from which a mirror keeps the idempotency keys of its batches.
+    pub const MIRRORED_KEYS: FeatureLevel = FeatureLevel(8);
     /// The key under which a node advertises its level, beside its addresses.
     pub const KEY: &str = "level";
 

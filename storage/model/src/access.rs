@@ -16,6 +16,8 @@ pub const CLUSTER_NAME: &str = "kafka-cluster";
 pub const ACTORS_DEAD_LOG: &str = "actors.dead";
 /// The lease of the Pyramid that plans repairs and moves.
 pub const MAINTENANCE_LEASE: &str = "pyralog.maintenance";
+/// The lease under which a Pyramid changes settings or rules below feature level 8.
+pub const CHANGES_LEASE: &str = "pyralog.changes";
 
 /// What a caller does with a resource. The order is stored, and is that of Kafka's codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -209,14 +211,17 @@ impl AccessRule {
     }
 
     /// True if the rule is about this resource. Only its exact name allows a log that holds the data of all
-    /// users, or the lease that the cluster needs.
+    /// users, or a lease that the cluster needs.
     pub fn matches(&self, resource: ResourceType, name: &str) -> bool {
         let is_internal = || match resource {
             ResourceType::Log => {
                 [ACTORS_DEAD_LOG, OTHER_SOURCES].contains(&name)
                     || name.parse::<LogName>().is_ok_and(|it| it.is_internal())
             }
-            _ => resource == ResourceType::Lease && name == MAINTENANCE_LEASE,
+            _ => {
+                resource == ResourceType::Lease
+                    && [MAINTENANCE_LEASE, CHANGES_LEASE].contains(&name)
+            }
         };
         let fits_pattern =
             if self.prefix { name.starts_with(&self.name) } else { self.name == "*" };

@@ -21,8 +21,8 @@ mod schema;
 mod transaction;
 
 pub use access::{
-    ACTORS_DEAD_LOG, ADMIN, ANONYMOUS, AccessRule, CLUSTER_NAME, MAINTENANCE_LEASE, Operation,
-    ResourceType,
+    ACTORS_DEAD_LOG, ADMIN, ANONYMOUS, AccessRule, CHANGES_LEASE, CLUSTER_NAME, MAINTENANCE_LEASE,
+    Operation, ResourceType,
 };
 pub use api_error::{ApiError, ErrorCode, Remedy};
 pub use batch::{
@@ -51,10 +51,10 @@ pub use numbers::{LeaderEpoch, Lsn, Offset};
 pub use partitioner::partition_of;
 pub use records::{
     BATCH_RECORDS_BYTES_MAX, BatchBuilder, BatchValues, COMPACTED_BATCH_BYTES_MAX,
-    COMPACTED_BATCH_RECORDS_MAX, IndexedBatch, RawRecord, RawRecordIter, Record, RecordHeader,
-    RecordIter, RecordsError, RecordsSummary, as_mirrored, batch_from_offset, batch_max_timestamp,
-    decode_raw_records, decode_records, find_record, may_have_keys, rewrite_batch,
-    validate_records, with_append_time, with_session,
+    COMPACTED_BATCH_RECORDS_MAX, IndexedBatch, MIRRORED_KEY, RawRecord, RawRecordIter, Record,
+    RecordHeader, RecordIter, RecordsError, RecordsSummary, as_mirrored, batch_from_offset,
+    batch_max_timestamp, decode_raw_records, decode_records, find_record, may_have_keys,
+    rewrite_batch, validate_records, with_append_time, with_session,
 };
 pub use scarab::{Lane, LogicalTime, SCARAB_EPOCH_MS, ScarabId, append_order};
 pub use schema::{COLUMNS_MAX, ColumnKind, Schema, SchemaColumn, SchemaError};

@@ -31,7 +31,7 @@ mod values;
 
 pub use builder::BatchBuilder;
 pub use indexed::IndexedBatch;
-pub use mirrored::{as_mirrored, batch_from_offset};
+pub use mirrored::{MIRRORED_KEY, as_mirrored, batch_from_offset};
 pub use raw::{
     COMPACTED_BATCH_BYTES_MAX, COMPACTED_BATCH_RECORDS_MAX, RawRecord, RawRecordIter,
     batch_max_timestamp, decode_raw_records,

@@ -14,14 +14,19 @@
 //! *tentative*: a leader refuses them if it knows of more partitions. So an attempt with an outdated number is either found
 //! by the search or stores nothing. A new leader lacks what the search has told the last one, so it asks the other copies.
 //!
+//! A mirror keeps the producer id, but not the hash of the body. So a promoted log refuses each repeat of such a batch, and
+//! the request then compares the records.
+//!
 //! Releases before feature level 8 cannot look for them. While the cluster has such a node, a batch keeps the session that
 //! the collector gives it: a hash of the user, the key and its lines, with the epoch and the sequence 0.
 
 use super::batch_collector::FullBatch;
 use crate::error::HttpError;
+use bytes::Bytes;
 use pyralog_directory::FeatureLevel;
 use pyralog_model::{
-    ErrorCode, HASHED_PRODUCER_ID_MIN, LogNumber, PartitionId, ProducerEpoch, with_session,
+    ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, HASHED_PRODUCER_ID_MIN, LogNumber,
+    MIRRORED_KEY, Offset, PartitionId, ProducerEpoch, Record, decode_records, with_session,
 };
 use pyralog_shen::{FoundSession, LogMetadata, Shen};
 use std::collections::BTreeMap;
@@ -67,8 +72,9 @@ pub struct KeyedAppend {
     digest: RequestHash,
     /// The number of batches so far, by partition.
     batches: BTreeMap<u32, u64>,
-    /// The last sequence numbers of the first batches that earlier attempts have stored, by partition.
-    earlier: BTreeMap<u32, i32>,
+    /// The last sequence numbers of the first batches that earlier attempts have stored, by partition. Those of
+    /// a mirror have none.
+    earlier: BTreeMap<u32, Option<i32>>,
 }
 
 impl KeyedAppend {
@@ -80,10 +86,12 @@ impl KeyedAppend {
         earlier: &[FoundSession],
     ) -> KeyedAppend {
         let is_tentative = partitions.is_none() && !earlier.iter().any(|found| found.is_committed);
-        let first_partitions = earlier.first().map(|found| found.epoch.max(1).unsigned_abs());
+        let first_partitions =
+            earlier.first().map(|found| (found.epoch & !MIRRORED_KEY).max(1).unsigned_abs());
         let partitions = first_partitions.map(u32::from).or(partitions);
-        let earlier =
-            earlier.iter().map(|found| (found.partition.partition.0, found.last_sequence));
+        let sequence =
+            |found: &FoundSession| (found.epoch < MIRRORED_KEY).then_some(found.last_sequence);
+        let earlier = earlier.iter().map(|found| (found.partition.partition.0, sequence(found)));
         KeyedAppend {
             log: log.number,
             key,
@@ -93,6 +101,24 @@ impl KeyedAppend {
             batches: BTreeMap::new(),
             earlier: earlier.collect(),
         }
+    }
+
+    /// # Errors
+    /// An earlier attempt has placed the records for more partitions than this node knows.
+    pub async fn check_partitions(&self, shen: &Shen, log: &LogMetadata) -> Result<(), HttpError> {
+        let partitions = self.partitions;
+        if partitions <= log.partitions {
+            return Ok(());
+        }
+        let is_mirrored = self.earlier.values().any(Option::is_none);
+        if is_mirrored && partitions > shen.records().with_all_partitions(log).await?.partitions {
+            return Err(HttpError::invalid(format!(
+                "the source of this log had {partitions} partitions when it stored records with this \
+                 Idempotency-Key; run `pyralog log alter {} --partitions {partitions}`, and send it again",
+                log.name
+            )));
+        }
+        Err(more_partitions())
     }
 
     /// Changes the sessions of the next batches. `is_end` says that no other ones follow.
@@ -118,7 +144,8 @@ impl KeyedAppend {
             let session = ProducerEpoch { id: session_of(self.key, *count), epoch };
             *count += 1;
             let last_sequence = sequence + full.header.record_count - 1;
-            if self.earlier.remove(&full.partition).is_some_and(|last| last != last_sequence) {
+            let earlier = self.earlier.remove(&full.partition);
+            if earlier.flatten().is_some_and(|last| last != last_sequence) {
                 return Err(other_body());
             }
             // An attempt before the upgrade of the last node may have stored the batch as it is.
@@ -128,9 +155,57 @@ impl KeyedAppend {
                 (full.header, full.batch) =
                     with_session(&full.header, &full.batch, session, sequence);
             }
+            if earlier == Some(None) {
+                find_mirrored(shen, self.log, full).await?;
+            }
         }
         if is_end && !self.earlier.is_empty() { Err(other_body()) } else { Ok(()) }
     }
+}
+
+/// The offset of the batch that a mirror has copied into the session of `full`, if there is one.
+///
+/// # Errors
+/// That batch has other records, or some of them are removed.
+pub async fn find_mirrored(
+    shen: &Shen,
+    log: LogNumber,
+    full: &FullBatch,
+) -> Result<Option<Offset>, HttpError> {
+    let id = PartitionId::new(log.0, full.partition);
+    let found = shen.records().find_session(&[id], full.header.producer_id, 0).await?;
+    let Some(found) = found.first().filter(|found| found.epoch >= MIRRORED_KEY) else {
+        return Ok(None);
+    };
+    if !found.is_committed {
+        return Err(ApiError::unavailable("the partition").into());
+    }
+    let read = match shen.records().read(id, found.last_batch, 1).await {
+        Err(error) if error.code == ErrorCode::OffsetOutOfRange => return Err(removed_records()),
+        read => read?,
+    };
+    let stored = read.batches.first().ok_or_else(|| ApiError::unavailable("the partition"))?;
+    let header = BatchHeader::parse(stored).ok().filter(|header| {
+        header.producer_id == full.header.producer_id && header.records() == header.offset_count()
+    });
+    let copied = header.and_then(|header| contents(&header, stored)).ok_or_else(removed_records)?;
+    match Some(copied) == contents(&full.header, &full.batch) {
+        true => Ok(Some(found.last_batch)),
+        false => Err(other_body()),
+    }
+}
+
+/// The records of a batch without their timestamps, of which each attempt has its own.
+fn contents(header: &BatchHeader, batch: &Bytes) -> Option<Vec<Record>> {
+    let decoded = decode_records(header, batch, BATCH_RECORDS_BYTES_MAX).ok()?;
+    decoded.map(|record| Some(Record { timestamp: 0, ..record.ok()? })).collect()
+}
+
+/// The refusal of a repeat that cannot be compared with the first attempt.
+fn removed_records() -> HttpError {
+    let message = "the source of this log has stored a batch with this Idempotency-Key, so do not send its records \
+                   again; the repeat cannot be compared with it, because retention or compaction has removed records";
+    HttpError::new(ErrorCode::SequenceDuplicate, message)
 }
 
 /// The producer id of the batch that follows `batch` others in its partition.

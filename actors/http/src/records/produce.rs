@@ -9,7 +9,7 @@
 
 use super::batch_collector::{BATCH_BYTES, BatchCollector, FullBatch};
 use super::idempotency::{
-    CONFLICTS, KeyedAppend, RequestHash, more_partitions, other_body, session_of,
+    CONFLICTS, KeyedAppend, RequestHash, find_mirrored, more_partitions, other_body, session_of,
 };
 use super::line_reader::{LineEvent, LineReader};
 use super::{NDJSON, json_line};
@@ -28,7 +28,7 @@ use pyralog_access::QuotaKind;
 use pyralog_api::{AppendedPartition, ProduceProgress, ProduceSummary};
 use pyralog_directory::FeatureLevel;
 use pyralog_env::MonotonicTime;
-use pyralog_model::{ErrorCode, PartitionId};
+use pyralog_model::{ApiError, Durability, ErrorCode, Offset, PartitionId};
 use pyralog_shen::{LogMetadata, PendingAppend};
 use serde::Deserialize;
 use serde_json::json;
@@ -107,13 +107,14 @@ pub async fn produce(
     if let Some(key) = key {
         if context.shen.view().directory().supported_level() >= FeatureLevel::KEY_SESSIONS {
             let mut earlier = Vec::new();
-            if log.partitions > 1 && !query.fixes_batches() {
+            if (log.partitions > 1 || log.is_from_mirror) && !query.fixes_batches() {
                 let ids = Vec::from_iter(log.partition_ids());
                 let (records, session) = (context.shen.records(), session_of(key, 0));
                 earlier = records.find_session(&ids, session, log.partitions).await?;
             }
             let given = query.partitions.map(NonZeroU32::get);
-            keyed = Some(KeyedAppend::new(&log, key, given, &earlier));
+            let append = keyed.insert(KeyedAppend::new(&log, key, given, &earlier));
+            append.check_partitions(&context.shen, &log).await?;
         } else if query.partitions.is_none() {
             warning = Some(format!(
                 "until all nodes are upgraded, a repeat after a change of the log's partitions \
@@ -122,10 +123,6 @@ pub async fn produce(
         }
     }
     let partitions = keyed.as_ref().map_or(partitions, |keyed| keyed.partitions);
-    // An earlier attempt at another node may have known more partitions.
-    if partitions > log.partitions {
-        return Err(more_partitions());
-    }
     let next_partition = next_partition(&context, &log, partitions);
     let batch_bytes_max = log.settings.batch_bytes_max() as usize;
     let mut collector =
@@ -166,10 +163,7 @@ fn next_partition(context: &LogContext, log: &LogMetadata, partitions: u32) -> u
 
 /// A batch that was submitted and not yet acknowledged.
 struct PendingBatch {
-    partition: u32,
-    records: u64,
-    /// The index of its first record in the body.
-    first_record: u64,
+    full: FullBatch,
     append: PendingAppend,
 }
 
@@ -234,11 +228,7 @@ impl ProduceStream {
         }
         let outcome = self.append_body().await;
         let Err(error) = outcome else { return Some(outcome) };
-        let error = match error.error.code {
-            ErrorCode::ProducerFenced if self.has_begun_tentative() => more_partitions(),
-            code if CONFLICTS.contains(&code) => other_body(),
-            _ => logs::or_deleted(&self.context, &self.log, error),
-        };
+        let error = logs::or_deleted(&self.context, &self.log, error);
         // Pending appends can still succeed. The error must count them.
         while !self.pending.is_empty() {
             let _ = self.acknowledge_oldest().await;
@@ -323,7 +313,7 @@ impl ProduceStream {
     /// The number of records at the start of the body that are all durable. A client that sends the
     /// records after them again loses no record.
     fn without_gap(&self) -> u64 {
-        let pending = self.pending.iter().map(|pending| pending.first_record);
+        let pending = self.pending.iter().map(|pending| pending.full.first_record);
         let full = self.full.iter().map(|full| full.first_record);
         pending
             .chain(full)
@@ -352,12 +342,11 @@ impl ProduceStream {
     }
 
     async fn append(&mut self, full: FullBatch) -> Result<(), HttpError> {
-        let FullBatch { partition, header, batch, first_record } = full;
-        self.context.throttle(QuotaKind::Produce, batch.len()).await?;
+        self.context.throttle(QuotaKind::Produce, full.batch.len()).await?;
         // An append to another node can overtake the one before it. So could a batch whose predecessor is repeated.
         let has_key = self.collector.has_key();
         let must_wait = |pending: &PendingBatch| {
-            pending.partition == partition && (has_key || pending.append.is_remote())
+            pending.full.partition == full.partition && (has_key || pending.append.is_remote())
         };
         while self.pending.len() >= IN_FLIGHT_MAX || self.pending.iter().any(must_wait) {
             self.acknowledge_oldest().await?;
@@ -365,10 +354,12 @@ impl ProduceStream {
         let handle = self.context.shen.records();
         let is_tentative = self.has_begun_tentative() && self.acknowledged == 0;
         let tentative = is_tentative.then(|| handle.for_tentative_appends());
-        let id = PartitionId::new(self.log.number.0, partition);
-        let append = tentative.as_ref().unwrap_or(handle).append(id, vec![(header, batch)]).await?;
-        let records = header.records();
-        self.pending.push_back(PendingBatch { partition, records, first_record, append });
+        let id = PartitionId::new(self.log.number.0, full.partition);
+        let batches = vec![(full.header, full.batch.clone())];
+        match tentative.as_ref().unwrap_or(handle).append(id, batches).await {
+            Ok(append) => self.pending.push_back(PendingBatch { full, append }),
+            Err(refusal) => self.handle_refusal(&full, refusal).await?,
+        }
         Ok(())
     }
 
@@ -378,21 +369,49 @@ impl ProduceStream {
 
     /// Waits until the oldest pending batch is durable.
     async fn acknowledge_oldest(&mut self) -> Result<(), HttpError> {
-        let Some(pending) = self.pending.pop_front() else { return Ok(()) };
-        let PendingBatch { partition, records, first_record, append } = pending;
-        let appended = append.await.inspect_err(|_| self.mark_failed(first_record))?;
-        let first_offset = appended.base_offset.0;
+        let Some(PendingBatch { full, append }) = self.pending.pop_front() else { return Ok(()) };
+        match append.await {
+            Ok(appended) => self.acknowledge(&full, appended.base_offset, appended.durability),
+            Err(refusal) => {
+                let handled = self.handle_refusal(&full, refusal).await;
+                handled.inspect_err(|_| self.mark_failed(full.first_record))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Acknowledges the batch if its partition has refused it because a mirror has stored it. Otherwise returns the cause.
+    async fn handle_refusal(
+        &mut self,
+        full: &FullBatch,
+        refusal: ApiError,
+    ) -> Result<(), HttpError> {
+        let is_fenced = refusal.code == ErrorCode::ProducerFenced && self.keyed.is_some();
+        if is_fenced
+            && let Some(offset) = find_mirrored(&self.context.shen, self.log.number, full).await?
+        {
+            self.acknowledge(full, offset, self.log.settings.durability);
+            return Ok(());
+        }
+        Err(match refusal.code {
+            _ if is_fenced && self.has_begun_tentative() => more_partitions(),
+            code if CONFLICTS.contains(&code) => other_body(),
+            _ => refusal.into(),
+        })
+    }
+
+    fn acknowledge(&mut self, full: &FullBatch, offset: Offset, durability: Durability) {
+        let (partition, records, first_offset) = (full.partition, full.header.records(), offset.0);
         self.acknowledged += records;
         let entry = self.appended.entry(partition).or_insert_with(|| AppendedPartition {
             partition,
             first_offset,
             last_offset: first_offset,
             records: 0,
-            durability: appended.durability.to_string(),
+            durability: durability.to_string(),
         });
         entry.last_offset = first_offset + records - 1;
         entry.records += records;
-        Ok(())
     }
 
     fn mark_failed(&mut self, record: u64) {

@@ -12,7 +12,7 @@ const OFFSETS_WITH_IDS_MAX: u64 = 1 << 24;
 
 impl PartitionAppender {
     /// Queues batches that continue each other, if the first one begins exactly at the end of the partition.
-    /// They may lack records, and have no producer.
+    /// They may lack records, and their sequence numbers are not checked.
     ///
     /// # Errors
     /// `fenced` if the partition has another end; then nothing is stored.

@@ -7,8 +7,10 @@ use super::table::{
     text_of,
 };
 use futures::{StreamExt, stream};
-use pyralog_model::{Operation, PartitionId, ResourceType};
+use pyralog_model::{Operation, ResourceType};
 use pyralog_shen::{LogMetadata, PartitionView, Shen};
+use std::time::Duration;
+use tokio::time::Instant;
 
 pub static LOGS: SystemTableDefinition = SystemTableDefinition {
     name: "logs",
@@ -23,7 +25,7 @@ pub static LOGS: SystemTableDefinition = SystemTableDefinition {
         (
             "records",
             Number,
-            "the number of offsets, also those of compacted records; NULL while a partition is not available",
+            "the number of offsets, also those of compacted records, but not the gap of a forced promotion; NULL while a partition is not available",
         ),
         ("bytes", Number, "the size in bytes; NULL while a partition is not available"),
         ("schema", Text, "the columns of the log's schema"),
@@ -50,6 +52,8 @@ pub static LOG_SETTINGS: SystemTableDefinition = SystemTableDefinition {
 
 /// Logs whose partitions are described at the same time.
 const LOGS_AT_ONCE: usize = 16;
+/// The time for finding the gaps that a forced promotion has left in a log.
+const GAPS_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn logs(sources: SystemSources, wanted: RequestedColumns) -> RowStream {
     let shen = sources.shen;
@@ -83,13 +87,21 @@ fn row(log: &LogMetadata, sums: Option<(Option<u64>, u64)>) -> Row {
 
 /// The records and bytes of a log. `None` if a partition is not available. The records also need each start.
 async fn sizes(shen: &Shen, log: &LogMetadata) -> Option<(Option<u64>, u64)> {
-    let ids = (0..log.partitions).map(|partition| PartitionId::new(log.number.0, partition));
-    let views = shen.records().partitions(&ids.collect::<Vec<_>>()).await;
-    views.into_iter().try_fold((Some(0_u64), 0_u64), |sum, view| {
+    let (ids, deadline) = (Vec::from_iter(log.partition_ids()), Instant::now() + GAPS_TIMEOUT);
+    let (mut all_records, mut all_bytes) = (Some(0_u64), 0_u64);
+    for (id, view) in ids.iter().zip(shen.records().partitions(&ids).await) {
         let view = view.ok()?;
-        let records = sum.0.zip(records(&view)).map(|(sum, more)| sum.saturating_add(more));
-        Some((records, sum.1.saturating_add(bytes(&view))))
-    })
+        let records = match view.exact_start() {
+            Some(start) if log.is_from_mirror => {
+                let offsets = start.0..view.watermarks.high.0;
+                shen.records().count_without_gaps(*id, offsets, deadline).await
+            }
+            _ => records(&view),
+        };
+        all_records = all_records.zip(records).map(|(sum, more)| sum.saturating_add(more));
+        all_bytes = all_bytes.saturating_add(bytes(&view));
+    }
+    Some((all_records, all_bytes))
 }
 
 pub fn records(view: &PartitionView) -> Option<u64> {

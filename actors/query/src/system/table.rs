@@ -14,15 +14,18 @@ use datafusion::logical_expr::{Expr, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
-use futures::TryStreamExt;
 use futures::stream::BoxStream;
+use futures::{FutureExt, TryStreamExt};
 use pyralog_access::Caller;
+use pyralog_columns::QueryWarnings;
 use pyralog_model::{ApiError, Operation};
 use std::fmt;
 use std::sync::Arc;
 
 /// Rows in one batch. No more rows of a table are in memory.
 const BATCH_ROWS: usize = 1_024;
+/// The tables whose rows are the logs of this node's copy of the directory, or parts of them.
+const DIRECTORY_TABLES: [&str; 4] = ["logs", "log_settings", "partitions", "replicas"];
 
 /// One value for each column, of the column's type.
 pub type Row = Vec<ScalarValue>;
@@ -150,15 +153,26 @@ impl PartitionStream for SystemTableStream {
         &self.schema
     }
 
-    fn execute(&self, _context: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let rows = (self.table.read)(self.sources.clone(), self.wanted.clone());
+    fn execute(&self, context: Arc<TaskContext>) -> SendableRecordBatchStream {
         let schema = Arc::clone(&self.schema);
         let (table, caller) = (self.table, Arc::clone(&self.caller));
+        let (sources, wanted) = (self.sources.clone(), self.wanted.clone());
+        let warnings =
+            context.session_config().get_extension::<QueryWarnings>().unwrap_or_default();
+        let rows = async move {
+            if DIRECTORY_TABLES.contains(&table.name)
+                && let Some(outdated) = sources.shen.view().refresh_directory().await
+            {
+                warnings.add(outdated);
+            }
+            (table.read)(sources, wanted)
+        };
         let is_visible = move |row: &mut Row| match table.access {
             TableAccess::Everybody | TableAccess::Cluster => true,
             TableAccess::Rows(is_visible) => is_visible(&caller, row),
         };
         let batches = rows
+            .flatten_stream()
             .try_filter_map(move |mut row| {
                 std::future::ready(Ok(is_visible(&mut row).then_some(row)))
             })

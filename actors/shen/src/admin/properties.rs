@@ -78,8 +78,7 @@ impl Administration {
         &'a self,
         changes: &'a [AccessChange],
     ) -> BoxFuture<'a, Result<(), ApiError>> {
-        Box::pin(async move {
-            let _one_at_a_time = self.altering.lock().await;
+        Box::pin(self.exclusively(async move {
             let (commands, before) = (access_commands(changes), self.view.directory());
             let mut trial = Directory::clone(&before);
             commands.iter().try_for_each(|command| apply_on_trial(&mut trial, command))?;
@@ -89,7 +88,7 @@ impl Administration {
                 self.propose(command).await?;
             }
             Ok(())
-        })
+        }))
     }
 
     /// Changes a mirror or its logs.

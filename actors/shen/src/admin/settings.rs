@@ -69,6 +69,7 @@ impl Administration {
             Ok(())
         })
         .await
+        .map(drop)
     }
 
     /// Adds or removes a mark, if the feature level has marks.
@@ -88,6 +89,7 @@ impl Administration {
             Ok(())
         })
         .await
+        .map(drop)
     }
 
     /// Makes the readers of a log need the right to read `source`. Call it before records of `source` are copied
@@ -174,12 +176,13 @@ impl Administration {
         }
         let command = DirectoryCommand::AlterLog { number, settings: settings.clone() };
         apply_on_trial(&mut Directory::clone(&directory), &command)?;
-        if !validate_only {
-            self.update_settings(number, update).await?;
-            // The reconciler does this too, but maybe after the caller's next append.
-            self.view.registry.apply_settings(&self.view.hub);
+        if validate_only {
+            return Ok(settings);
         }
-        Ok(settings)
+        let stored = self.update_settings(number, update).await?;
+        // The reconciler does this too, but maybe after the caller's next append.
+        self.view.registry.apply_settings(&self.view.hub);
+        Ok(stored)
     }
 
     fn changed(
@@ -208,27 +211,27 @@ impl Administration {
         Ok(self.storable_settings(settings, log.replication_factor, origin))
     }
 
-    /// Stores the settings as `update` leaves them. It runs again if another node has changed them meanwhile.
+    /// Stores and returns the settings as `update` leaves them. It runs again if another node has changed them meanwhile.
     pub(super) async fn update_settings(
         &self,
         number: LogNumber,
         update: impl Fn(&LogEntry, &mut LogSettings) -> Result<(), ApiError> + Sync,
-    ) -> Result<(), ApiError> {
-        let _one_at_a_time = self.altering.lock().await;
-        loop {
-            let directory = self.view.directory();
-            let (present, settings) = self.updated(&directory, number, &update)?;
-            let Err(error) = self.propose(DirectoryCommand::AlterLog { number, settings }).await
-            else {
-                return Ok(());
-            };
-            let was_outdated = error.code == ErrorCode::SettingInvalid
-                && self.view.wait_for_current_directory(DIRECTORY_TIMEOUT).await.is_ok()
-                && self.view.log_by_number(number)?.settings != *present;
-            if !was_outdated {
-                return Err(error);
+    ) -> Result<LogSettings, ApiError> {
+        self.exclusively(async {
+            loop {
+                let directory = self.view.directory();
+                let (present, settings) = self.updated(&directory, number, &update)?;
+                let command = DirectoryCommand::AlterLog { number, settings: settings.clone() };
+                let Err(error) = self.propose(command).await else { return Ok(settings) };
+                let was_outdated = error.code == ErrorCode::SettingInvalid
+                    && self.view.wait_for_current_directory(DIRECTORY_TIMEOUT).await.is_ok()
+                    && self.view.log_by_number(number)?.settings != *present;
+                if !was_outdated {
+                    return Err(error);
+                }
             }
-        }
+        })
+        .await
     }
 
     /// The settings of a log before and after `update`.
@@ -242,7 +245,7 @@ impl Administration {
         let mut settings = log.settings.clone();
         update(log, &mut settings)?;
         if settings != log.settings && (self.stores_marks() || settings.has_sources_or_marks()) {
-            settings.succeed(&log.settings);
+            settings.set_next_revision(&log.settings);
         }
         Ok((&log.settings, settings))
     }

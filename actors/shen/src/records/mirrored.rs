@@ -3,8 +3,8 @@
 use super::{Leadership, Records};
 use bytes::Bytes;
 use pyralog_bugs::ClusterBug;
-use pyralog_directory::MirrorStage;
-use pyralog_model::{ApiError, BatchHeader, ErrorCode, Offset, PartitionId};
+use pyralog_directory::{FeatureLevel, MirrorStage};
+use pyralog_model::{ApiError, BatchHeader, ErrorCode, Offset, PartitionId, as_mirrored};
 
 impl Records {
     /// Appends batches at their own offsets, and returns when they are committed. The log must be in this stage,
@@ -16,13 +16,21 @@ impl Records {
         &self,
         leadership: &Leadership,
         stage: MirrorStage,
-        batches: Vec<(BatchHeader, Bytes)>,
+        mut batches: Vec<(BatchHeader, Bytes)>,
     ) -> Result<(), ApiError> {
         assert!(stage.is_read_only(), "no mirrored batch follows that of a client");
         let served = leadership.served()?;
         self.check_in_sync(&served)?;
         self.check_announced(&served).await?;
         self.admit_after_recovery(&served, None).await?;
+        if self.view.directory().level() < FeatureLevel::MIRRORED_KEYS {
+            // The last release would take such a batch for that of a client.
+            for (header, batch) in batches.iter_mut().filter(|(it, _)| it.has_mirrored_key()) {
+                let epoch = header.source_epoch().map_or(-1, |epoch| epoch.0 as i32);
+                (*header, *batch) =
+                    as_mirrored(&BatchHeader { producer_id: -1, ..*header }, batch, epoch);
+            }
+        }
         let has_gaps = batches.iter().any(|(header, _)| header.records() < header.offset_count());
         if has_gaps && !served.is_replicated() && !ClusterBug::MirrorSetsNoGapMark.is_planted() {
             // This saves the marks, without which a restart would not look for the gaps. No replica ends before 1.

@@ -5,7 +5,7 @@ use super::all_nodes::PartitionHost;
 use crate::shen::Shen;
 use futures::future::try_join_all;
 use pyralog_cluster::{CallServiceId, NodeRequest};
-use pyralog_model::{ApiError, NodeNumber, PartitionId};
+use pyralog_model::{ApiError, NodeNumber, Offset, PartitionId};
 use pyralog_partition::ServedPartition;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -19,6 +19,8 @@ pub struct FoundSession {
     pub epoch: i16,
     /// The sequence number of the last record.
     pub last_sequence: i32,
+    /// The first offset of the last batch.
+    pub last_batch: Offset,
     /// False while the last batch can still be lost with its leader.
     pub is_committed: bool,
 }
@@ -86,8 +88,15 @@ impl Records {
                     let high = served.watermarks().high;
                     if let Some(known) = served.appender.session(session) {
                         let (epoch, last_sequence) = (known.epoch(), known.last_sequence());
-                        let is_committed = known.last_offset() < high;
-                        found.push(FoundSession { partition, epoch, last_sequence, is_committed });
+                        let last_batch = known.last_offset();
+                        let is_committed = last_batch < high;
+                        found.push(FoundSession {
+                            partition,
+                            epoch,
+                            last_sequence,
+                            last_batch,
+                            is_committed,
+                        });
                     }
                 }
             }

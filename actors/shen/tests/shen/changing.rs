@@ -105,7 +105,7 @@ async fn changed_settings_apply_at_once_and_after_a_restart() {
     eventually("and after a start", || segments(&node) > before + 3).await;
     let back = node.shen.admin().alter_settings(id.log, set("segment.bytes", None), false).await;
     let mut defaults = LogSettings::default();
-    defaults.succeed(&altered);
+    defaults.set_next_revision(&altered);
     assert_eq!(back.unwrap(), defaults);
     let wrong = node.shen.admin().alter_settings(id.log, set("segmnt.bytes", None), false).await;
     assert_eq!(wrong.map_err(code), Err(ErrorCode::SettingInvalid));

@@ -1,5 +1,6 @@
 //! A response that is a stream of lines.
 
+use super::ApiClient;
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -8,17 +9,19 @@ use pyralog_text::failure::{Failure, FailureStatus};
 /// Reads a response line by line.
 #[derive(Debug)]
 pub struct ResponseLines {
+    /// A client of the server that sends the response.
+    server: ApiClient,
     body: Incoming,
     buffer: BytesMut,
     ended: bool,
 }
 
 impl ResponseLines {
-    pub(super) fn new(body: Incoming) -> ResponseLines {
-        ResponseLines { body, buffer: BytesMut::new(), ended: false }
+    pub(super) fn new(server: ApiClient, body: Incoming) -> ResponseLines {
+        ResponseLines { server, body, buffer: BytesMut::new(), ended: false }
     }
 
-    /// Waits for the next line, without its newline. Returns `None` at the end.
+    /// Waits for the next line, without its newline. Returns `None` at the end, and fails if the server freezes.
     pub async fn next_line(&mut self) -> Result<Option<Bytes>, Failure> {
         loop {
             if let Some(line) = self.buffered_line() {
@@ -27,7 +30,7 @@ impl ResponseLines {
             if self.ended {
                 return Ok(None);
             }
-            match self.body.frame().await {
+            match self.server.while_alive(async { Ok(self.body.frame().await) }).await? {
                 None => self.ended = true,
                 Some(Ok(frame)) => {
                     if let Ok(data) = frame.into_data() {

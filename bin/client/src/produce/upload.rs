@@ -213,9 +213,10 @@ impl Upload {
 
     async fn attempt(&mut self, body: Bytes) -> Result<ProduceSummary, Failure> {
         let body = Full::new(body).boxed_unsync();
-        let (client, path) = (self.client.clone(), self.path.clone());
-        let read = async |lines| self.read_response(lines).await;
-        let attempt = client.stream_while_alive(Method::POST, &path, body, read);
+        let attempt = async {
+            let lines = self.client.stream(Method::POST, &self.path, body).await?;
+            self.read_response(lines).await
+        };
         timeout(ATTEMPT_TIMEOUT, attempt).await.unwrap_or_else(|_| {
             let message = "the server has not finished an append within ten minutes";
             Err(Failure::new(FailureStatus::Retryable, message))

@@ -74,7 +74,7 @@ impl LogSettings {
     }
 
     /// Makes these settings the successor of `present`. They can then replace no others.
-    pub fn succeed(&mut self, present: &LogSettings) {
+    pub fn set_next_revision(&mut self, present: &LogSettings) {
         self.given.insert(REVISION.to_owned(), present.revision().wrapping_add(1).to_string());
     }
 

@@ -2,12 +2,13 @@
 
 mod added_partitions;
 mod admin_requests;
-mod appends;
+pub mod appends;
 mod classic_groups;
 mod consumer_groups;
 mod cut_off_nodes;
 mod default_replicas;
 mod failovers;
+mod frozen_servers;
 mod missed_moves;
 mod moves;
 mod transactional;

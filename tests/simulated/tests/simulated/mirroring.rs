@@ -5,6 +5,7 @@ mod scripted_broker;
 
 mod batches;
 mod following;
+mod keys;
 mod moving;
 mod refusals;
 mod restores;

@@ -67,7 +67,11 @@ impl<'a> FetchPass<'a> {
         let mut pass = FetchPass {
             response,
             ahead,
-            mode: ReadMode { isolation: fetch.isolation, version: request.version },
+            mode: ReadMode {
+                isolation: fetch.isolation,
+                version: request.version,
+                wants_emptied_keys: fetch.wants_emptied_keys,
+            },
             bytes: 0,
             must_respond: false,
             bytes_left: fetch.bytes_max.min(RESPONSE_BYTES_MAX),

@@ -42,6 +42,8 @@ pub(super) struct ReadMode {
     pub isolation: Isolation,
     /// The version of its Fetch request.
     pub version: i16,
+    /// It is a mirror, and also gets the empty batches that have an idempotency key.
+    pub wants_emptied_keys: bool,
 }
 
 /// Reads batches from `offset` on, as `Records::read`. Every batch has a record at or after
@@ -52,7 +54,7 @@ pub(super) async fn read_records(
     follower: Option<&Follower>,
     offset: Offset,
     bytes_max: usize,
-    ReadMode { isolation, version }: ReadMode,
+    ReadMode { isolation, version, wants_emptied_keys }: ReadMode,
     mut ahead: Option<ReadResponse>,
 ) -> Result<ReadResponse, ApiError> {
     let (records, mut from, mut reads) = (records.with_isolation(isolation), offset, 0);
@@ -68,7 +70,7 @@ pub(super) async fn read_records(
         else {
             return Ok(read);
         };
-        drop_empty_batches(context, &mut read, offset).await;
+        drop_empty_batches(context, &mut read, offset, wants_emptied_keys).await;
         (from, reads) = (Offset(last.base_offset as u64).plus(last.offset_count()), reads + 1);
         let needs_control_batch = match read.batches.is_empty() {
             true if from < read.watermarks.end(isolation) && reads < reads_max => continue,
@@ -105,7 +107,12 @@ pub(super) fn ends_in_skipped_records(read: &ReadResponse, isolation: Isolation)
 }
 
 /// Drops batches that have no record at or after `offset`.
-async fn drop_empty_batches(context: &KafkaContext, read: &mut ReadResponse, offset: Offset) {
+async fn drop_empty_batches(
+    context: &KafkaContext,
+    read: &mut ReadResponse,
+    offset: Offset,
+    keeps_keys: bool,
+) {
     let mut kept = Vec::with_capacity(read.batches.len());
     for batch in read.batches.drain(..) {
         let has_record = match header_shows_record(&batch, offset) {
@@ -117,7 +124,9 @@ async fn drop_empty_batches(context: &KafkaContext, read: &mut ReadResponse, off
                 search.await.unwrap_or(true)
             }
         };
-        if has_record {
+        if has_record
+            || keeps_keys && BatchHeader::parse(&batch).is_ok_and(|it| it.has_key_session())
+        {
             kept.push(batch);
         }
     }

@@ -7,6 +7,7 @@ use crate::wire::{MalformedMessage, WireReader, WireWriter};
 use bytes::Bytes;
 use pyralog_model::Isolation;
 use pyralog_shen::{LogMetadata, Records};
+use pyralog_wire::EMPTIED_KEYS_TAG;
 use std::sync::Arc;
 
 pub(crate) struct FetchRequest {
@@ -21,6 +22,8 @@ pub(crate) struct FetchRequest {
     pub forgotten: Vec<ForgottenTopic>,
     /// The rack of the client, if it wants to read from a replica there.
     pub rack: Option<String>,
+    /// A mirror also wants the batches with an idempotency key that compaction has emptied.
+    pub wants_emptied_keys: bool,
 }
 
 /// How a request names a topic.
@@ -150,6 +153,8 @@ impl FetchRequest {
             if version >= 7 { read_forgotten(request, &mut reader)? } else { Vec::new() };
         let rack = if version >= 11 { reader.nullable_string()? } else { None };
         let rack = rack.filter(|rack| !rack.is_empty()).map(str::to_owned);
+        let mut wants_emptied_keys = false;
+        reader.read_tags(|tag| wants_emptied_keys |= tag == EMPTIED_KEYS_TAG)?;
         Ok(FetchRequest {
             max_wait_ms,
             bytes_min,
@@ -160,6 +165,7 @@ impl FetchRequest {
             topics,
             forgotten,
             rack,
+            wants_emptied_keys,
         })
     }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use pyralog_model::Offset;
-use pyralog_wire::MalformedMessage;
+use pyralog_wire::{EMPTIED_KEYS_TAG, MalformedMessage};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -74,6 +74,7 @@ impl SourceRequest for AskRecords<'_> {
                 .with_partitions(all.iter().map(partition).collect())
         });
         FetchRequest::default()
+            .with_unknown_tagged_field(EMPTIED_KEYS_TAG.cast_signed(), Bytes::new())
             .with_max_wait_ms(self.wait.as_millis() as i32)
             .with_min_bytes(1)
             .with_max_bytes(self.bytes_max as i32)

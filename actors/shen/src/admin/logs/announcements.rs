@@ -61,6 +61,7 @@ impl Administration {
             Ok(())
         })
         .await
+        .map(drop)
     }
 
     /// The job that finishes the announcements which have failed or were interrupted.

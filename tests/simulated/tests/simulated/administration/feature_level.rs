@@ -225,20 +225,38 @@ fn sources_marks_and_lost_offsets_of_format_12_are_read() {
 
 #[test]
 fn an_idempotency_key_of_format_12_keeps_its_request() {
+    simulate(|| assert_keeps_first_ride(start_features_of_format_12));
+}
+
+#[test]
+fn a_mirrored_key_and_the_revision_of_format_12_are_read() {
     simulate(|| {
-        let folder = tempfile::tempdir().unwrap();
-        let node = start_features_of_format_12(folder.path());
-        let client = ProgramClient(node.plan.http());
-        client.wait_for_rows("SELECT count(*) FROM rides", &json!([[1]]));
-        let append = |value: &str| {
-            let (record, key) = (json!({ "value": value }), ("Idempotency-Key", "ride-1"));
-            http::post_with_header(client.0, "/v1/logs/rides/records", &record, key).unwrap()
-        };
-        let (repeat, other) = (append("first"), append("other"));
-        assert!(repeat.status == 200 && !repeat.body.contains("error"), "{}", repeat.body);
-        assert!(other.body.contains("error"), "{}", other.body);
-        assert_eq!(client.sql("SELECT count(*) FROM rides"), json!([[1]]));
+        assert_keeps_first_ride(|folder| {
+            step_wall_clock(1_799_554_600_000 - now_ms());
+            let node = start_fixture("format-12-standby", folder);
+            let described = run(
+                node.plan.http(),
+                &["log", "alter", "rides", "--set=segment.bytes=7654321", "-o", "json"],
+            );
+            assert!(described.contains("1234567") && described.contains("7654321"), "{described}");
+            node
+        });
     });
+}
+
+fn assert_keeps_first_ride(start: fn(&Path) -> ServerProcess) {
+    let folder = tempfile::tempdir().unwrap();
+    let node = start(folder.path());
+    let client = ProgramClient(node.plan.http());
+    client.wait_for_rows("SELECT count(*) FROM rides", &json!([[1]]));
+    let append = |value: &str| {
+        let (record, key) = (json!({ "value": value }), ("Idempotency-Key", "ride-1"));
+        http::post_with_header(client.0, "/v1/logs/rides/records", &record, key).unwrap()
+    };
+    let (repeat, other) = (append("first"), append("other"));
+    assert!(repeat.status == 200 && !repeat.body.contains("error"), "{}", repeat.body);
+    assert!(other.body.contains("error"), "{}", other.body);
+    assert_eq!(client.sql("SELECT count(*) FROM rides"), json!([[1]]));
 }
 
 /// The trigger has stopped after four calls with large replies, because the log `receipts` is missing.

@@ -9,7 +9,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 /// Appends to `orders`, with a pause after each part of the body. Returns the last line of the response.
-fn append(cluster: &Cluster, node: &str, key: &str, query: &str, parts: &[&[String]]) -> Value {
+pub fn append(cluster: &Cluster, node: &str, key: &str, query: &str, parts: &[&[String]]) -> Value {
     let parts = Vec::from_iter(parts.iter().map(|lines| lines.concat()));
     let stream = send_head(cluster, node, key, query, parts.iter().map(String::len).sum());
     send_body(stream, &parts)

@@ -234,6 +234,52 @@ fn simultaneous_changes_of_a_log_all_take_effect() {
 }
 
 #[test]
+fn simultaneous_changes_of_settings_take_effect_without_raising_the_level() {
+    simulate(|| {
+        let cluster = &Cluster::plan().pyramids(3).set("feature_level_max", 7).start();
+        let log = cluster.log("rides").create(&[]);
+        disks().set_sync_delay(&cluster.data_dir(OBELISK), 100 * MILLISECOND);
+        let changes = ["retention.ms=7654321", "segment.ms=1234567", "retention.bytes=987654321"];
+        std::thread::scope(|scope| {
+            for (node, change) in cluster.pyramids().into_iter().zip(changes) {
+                let command = ["log", "alter", "rides", "--set", change];
+                scope.spawn(move || assert_output(run_at(cluster, &node, &command), ""));
+            }
+        });
+        let described = log.describe().to_string();
+        for value in ["7654321", "1234567", "987654321"] {
+            assert!(described.contains(&format!("\"{value}\"")), "{described}");
+        }
+        assert!(!cluster.run(&["lease", "list"]).contains("pyralog.changes"));
+    });
+}
+
+#[test]
+fn a_description_is_current_or_says_that_it_may_not_be() {
+    simulate(|| {
+        let (cluster, _) = &start_with_single_copy();
+        let setting =
+            "SELECT value FROM sys.log_settings WHERE log = 'rides' AND key = 'retention.ms'";
+        let reads = [&["log", "describe", "rides", "-o", "json"][..], &["sql", setting]];
+        let outdated = hold_directory(cluster, "pyramid-2");
+        let change = ["log", "alter", "rides", "--set=retention.ms=7654321"];
+        assert_output(run_at(cluster, "pyramid-1", &change), "");
+        for read in reads.into_iter().chain([&["log", "list"][..]]) {
+            let ended = run_at(cluster, "pyramid-2", read);
+            assert_eq!(ended.code, 0, "{ended:?}");
+            assert!((ended.stdout + &ended.stderr).contains("may have changed"), "{read:?}");
+        }
+        std::thread::scope(|scope| {
+            for read in reads {
+                scope.spawn(move || assert_output(run_at(cluster, "pyramid-2", read), "7654321"));
+            }
+            advance(300 * MILLISECOND);
+            outdated.release();
+        });
+    });
+}
+
+#[test]
 fn the_larger_of_two_simultaneous_additions_succeeds() {
     simulate(|| {
         let (cluster, log) = &start_with_single_copy();

@@ -83,8 +83,17 @@ fn no_node_removes_the_last_rule_that_secures_another_one() {
 
 #[test]
 fn two_nodes_do_not_remove_the_last_two_rules() {
-    simulate(|| {
-        let cluster = Cluster::plan().pyramids(2).start();
+    remove_the_last_two_rules_at_once(8);
+}
+
+#[test]
+fn two_nodes_do_not_remove_the_last_two_rules_below_level_8() {
+    remove_the_last_two_rules_at_once(7);
+}
+
+fn remove_the_last_two_rules_at_once(level: u32) {
+    simulate(move || {
+        let cluster = Cluster::plan().pyramids(2).set("feature_level_max", level).start();
         cluster.log("rides").create(&[]);
         for node in cluster.pyramids() {
             cluster.stop(&node);
