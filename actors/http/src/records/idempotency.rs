@@ -14,11 +14,11 @@
 //! *tentative*: a leader refuses them if it knows of more partitions. So an attempt with an outdated number is either found
 //! by the search or stores nothing. A new leader lacks what the search has told the last one, so it asks the other copies.
 //!
-//! A mirror keeps the producer id, but not the hash of the body. So a promoted log refuses each repeat of such a batch, and
-//! the request then compares the records.
-//!
 //! Releases before feature level 8 cannot look for them. While the cluster has such a node, a batch keeps the session that
 //! the collector gives it: a hash of the user, the key and its lines, with the epoch and the sequence 0.
+//!
+//! A mirror keeps the producer id, but not the hash of the body. So a promoted log refuses each repeat of a copied batch, and
+//! the request then compares the records.
 
 use super::batch_collector::FullBatch;
 use crate::error::HttpError;
@@ -103,8 +103,10 @@ impl KeyedAppend {
         }
     }
 
+    /// Checks that this node knows all partitions for which an earlier attempt has placed the records.
+    ///
     /// # Errors
-    /// An earlier attempt has placed the records for more partitions than this node knows.
+    /// `unavailable`; `request-invalid` if only the source of a mirror had them.
     pub async fn check_partitions(&self, shen: &Shen, log: &LogMetadata) -> Result<(), HttpError> {
         let partitions = self.partitions;
         if partitions <= log.partitions {
@@ -156,6 +158,7 @@ impl KeyedAppend {
                     with_session(&full.header, &full.batch, session, sequence);
             }
             if earlier == Some(None) {
+                // Another body must be refused before a part of it is stored.
                 find_mirrored(shen, self.log, full).await?;
             }
         }

@@ -7,7 +7,7 @@ use super::table::{
     text_of,
 };
 use futures::{StreamExt, stream};
-use pyralog_model::{Operation, ResourceType};
+use pyralog_model::{Operation, PartitionId, ResourceType};
 use pyralog_shen::{LogMetadata, PartitionView, Shen};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -52,8 +52,8 @@ pub static LOG_SETTINGS: SystemTableDefinition = SystemTableDefinition {
 
 /// Logs whose partitions are described at the same time.
 const LOGS_AT_ONCE: usize = 16;
-/// The time for finding the gaps that a forced promotion has left in a log.
-const GAPS_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time for finding the gaps that forced promotions have left in some partitions.
+pub const GAPS_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn logs(sources: SystemSources, wanted: RequestedColumns) -> RowStream {
     let shen = sources.shen;
@@ -91,21 +91,26 @@ async fn sizes(shen: &Shen, log: &LogMetadata) -> Option<(Option<u64>, u64)> {
     let (mut all_records, mut all_bytes) = (Some(0_u64), 0_u64);
     for (id, view) in ids.iter().zip(shen.records().partitions(&ids).await) {
         let view = view.ok()?;
-        let records = match view.exact_start() {
-            Some(start) if log.is_from_mirror => {
-                let offsets = start.0..view.watermarks.high.0;
-                shen.records().count_without_gaps(*id, offsets, deadline).await
-            }
-            _ => records(&view),
-        };
+        let records = records(shen, log, *id, &view, deadline).await;
         all_records = all_records.zip(records).map(|(sum, more)| sum.saturating_add(more));
         all_bytes = all_bytes.saturating_add(bytes(&view));
     }
     Some((all_records, all_bytes))
 }
 
-pub fn records(view: &PartitionView) -> Option<u64> {
-    Some(view.watermarks.high.0.saturating_sub(view.exact_start()?.0))
+/// The offsets of a partition, without the gaps of forced promotions. `None` if these are unknown at the deadline.
+pub async fn records(
+    shen: &Shen,
+    log: &LogMetadata,
+    id: PartitionId,
+    view: &PartitionView,
+    deadline: Instant,
+) -> Option<u64> {
+    let offsets = view.exact_start()?.0..view.watermarks.high.0;
+    match log.is_from_mirror {
+        true => shen.records().count_without_gaps(id, offsets, deadline).await,
+        false => Some(offsets.end.saturating_sub(offsets.start)),
+    }
 }
 
 pub fn bytes(view: &PartitionView) -> u64 {

@@ -1,7 +1,7 @@
 //! `sys.partitions`: the state and the nodes of each partition.
 
 use super::SystemSources;
-use super::logs::{bytes, records};
+use super::logs::{GAPS_TIMEOUT, bytes, records};
 use super::table::SystemColumnType::{Number, Text, Unsigned};
 use super::table::{
     RequestedColumns, Row, RowStream, SystemTableDefinition, TableAccess, number, optional_number,
@@ -12,6 +12,7 @@ use pyralog_directory::Directory;
 use pyralog_model::{ApiError, PartitionId, ResourceType};
 use pyralog_shen::{BackupReport, LogMetadata, PartitionBackup, PartitionCopies, PartitionView};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 pub static PARTITIONS: SystemTableDefinition = SystemTableDefinition {
     name: "partitions",
@@ -22,7 +23,11 @@ pub static PARTITIONS: SystemTableDefinition = SystemTableDefinition {
         ("partition", Number, "the partition's number, from 0"),
         ("log_start", Number, "the first available offset"),
         ("high", Number, "the high watermark: the offset after the last acknowledged record"),
-        ("records", Number, "the number of offsets, also those of compacted records"),
+        (
+            "records",
+            Number,
+            "the number of offsets, also those of compacted records, but not the gap of a forced promotion",
+        ),
         ("bytes", Number, "the size in bytes"),
         ("segments", Number, "the number of segment files"),
         ("epoch", Number, "the current leader epoch"),
@@ -75,16 +80,20 @@ fn rows(sources: SystemSources, backups: Arc<BackupReport>) -> RowStream {
             let ids: Vec<_> = partitions.iter().map(id).collect();
             let views = shen.records().partitions(&ids).await;
             let down = shen.view().pyramids_down();
-            let rows = partitions.into_iter().zip(views).zip(ids);
-            let rows = rows.map(|(((log, number), view), id)| {
+            let (mut rows, deadline) = (Vec::new(), Instant::now() + GAPS_TIMEOUT);
+            for (((log, number), view), id) in partitions.into_iter().zip(views).zip(ids) {
+                let records = match &view {
+                    Ok(view) => records(&shen, &log, id, view, deadline).await,
+                    Err(_) => None,
+                };
                 let mut copies = shen.view().partition_copies(id);
                 if let Some(copies) = &mut copies {
                     copies.leader = copies.leader.filter(|leader| !down.contains(leader));
                 }
                 let backup = backups.partitions.get(&id).cloned().unwrap_or_default();
-                Ok(row(&directory, &log, number, (view, copies), backup))
-            });
-            stream::iter(rows.collect::<Vec<_>>())
+                rows.push(Ok(row(&directory, &log, number, (view, copies), records, backup)));
+            }
+            stream::iter(rows)
         }
     });
     rows.flatten().boxed()
@@ -95,6 +104,7 @@ fn row(
     log: &LogMetadata,
     partition: u32,
     (view, copies): (Result<PartitionView, ApiError>, Option<PartitionCopies>),
+    records: Option<u64>,
     backup: PartitionBackup,
 ) -> Row {
     let id = PartitionId::new(log.number.0, partition);
@@ -112,7 +122,7 @@ fn row(
         number(partition),
         optional_number(serving.and_then(PartitionView::exact_start).map(|start| start.0)),
         optional_number(serving.map(|view| view.watermarks.high.0)),
-        optional_number(serving.and_then(records)),
+        optional_number(records),
         optional_number(serving.map(bytes)),
         optional_number(serving.map(|view| view.sizes.segments)),
         optional_number(serving.map(|view| view.watermarks.epoch.0)),

@@ -53,6 +53,7 @@ fn the_gap_of_a_forced_promotion_is_neither_lag_nor_loss() {
         assert_eq!(figures(), ["4,0", "2,0"]);
         assert_has(new.run(&["log", "describe", "orders"]), "OFFSETS");
         assert_eq!(new.sql("SELECT records FROM sys.logs WHERE name = 'orders'"), ["5"]);
+        assert_eq!(new.sql("SELECT records FROM sys.partitions WHERE log = 'orders'"), ["5"]);
 
         advance(21 * MINUTE);
         new.delete_records("orders", 0, PROMOTION_GAP + 3).unwrap();
