@@ -38,6 +38,8 @@ pub type RequestBody = UnsyncBoxBody<Bytes, Infallible>;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two checks whether a server is alive, and the time limit of each.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+/// A proxy that drains refuses these checks, and still serves its open connections.
+const PROBE_FAILURES_MAX: u32 = 30;
 /// Maximum size of a response that is not a stream.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
@@ -178,15 +180,19 @@ impl ApiClient {
             self.send_on(sender, Method::GET, "/livez", empty_body()).await
         };
         let silence = async {
-            loop {
+            let mut failures = 0;
+            while failures < PROBE_FAILURES_MAX {
                 tokio::time::sleep(PROBE_INTERVAL).await;
-                if !matches!(
-                    tokio::time::timeout(PROBE_INTERVAL, Box::pin(probe())).await,
-                    Ok(Ok(_))
-                ) {
-                    return format!("{} does not answer; the outcome is unknown", self.servers[0]);
+                match tokio::time::timeout(PROBE_INTERVAL, Box::pin(probe())).await {
+                    Ok(Ok(_)) => failures = 0,
+                    Ok(Err(_)) => failures += 1,
+                    Err(_) => break,
                 }
             }
+            format!(
+                "{} does not answer new connections, so it is frozen, gone or at its limit; the outcome is unknown",
+                self.servers[0]
+            )
         };
         match select(pin!(future), pin!(silence)).await {
             Either::Left((result, _)) => result,

@@ -17,8 +17,8 @@
 //! Releases before feature level 8 cannot look for them. While the cluster has such a node, a batch keeps the session that
 //! the collector gives it: a hash of the user, the key and its lines, with the epoch and the sequence 0.
 //!
-//! A mirror keeps the producer id, but not the hash of the body. So a promoted log refuses each repeat of a copied batch, and
-//! the request then compares the records.
+//! A mirror keeps the producer id, but only a part of the hash. So a promoted log refuses each repeat of a copied batch. The
+//! request then compares the records, or that part if some of them are removed.
 
 use super::batch_collector::FullBatch;
 use crate::error::HttpError;
@@ -169,7 +169,7 @@ impl KeyedAppend {
 /// The offset of the batch that a mirror has copied into the session of `full`, if there is one.
 ///
 /// # Errors
-/// That batch has other records, or some of them are removed.
+/// That batch has other records, or cannot be compared.
 pub async fn find_mirrored(
     shen: &Shen,
     log: LogNumber,
@@ -183,19 +183,31 @@ pub async fn find_mirrored(
     if !found.is_committed {
         return Err(ApiError::unavailable("the partition").into());
     }
-    let read = match shen.records().read(id, found.last_batch, 1).await {
-        Err(error) if error.code == ErrorCode::OffsetOutOfRange => return Err(removed_records()),
-        read => read?,
+    let stored = match shen.records().read(id, found.last_batch, 1).await {
+        Err(error) if error.code == ErrorCode::OffsetOutOfRange => None,
+        read => Some(
+            read?
+                .batches
+                .into_iter()
+                .next()
+                .ok_or_else(|| ApiError::unavailable("the partition"))?,
+        ),
     };
-    let stored = read.batches.first().ok_or_else(|| ApiError::unavailable("the partition"))?;
-    let header = BatchHeader::parse(stored).ok().filter(|header| {
-        header.producer_id == full.header.producer_id && header.records() == header.offset_count()
+    let whole = stored.and_then(|batch| {
+        let header = BatchHeader::parse(&batch).ok()?;
+        let is_whole = header.producer_id == full.header.producer_id
+            && header.records() == header.offset_count();
+        is_whole.then(|| contents(&header, &batch))?
     });
-    let copied = header.and_then(|header| contents(&header, stored)).ok_or_else(removed_records)?;
-    match Some(copied) == contents(&full.header, &full.batch) {
-        true => Ok(Some(found.last_batch)),
-        false => Err(other_body()),
-    }
+    let is_same = match whole {
+        Some(copied) => Some(copied) == contents(&full.header, &full.batch),
+        None => {
+            let sequence =
+                found.last_sequence.wrapping_sub(full.header.record_count - 1) & i32::MAX;
+            full.header.has_hash_of(sequence).ok_or_else(removed_records)?
+        }
+    };
+    if is_same { Ok(Some(found.last_batch)) } else { Err(other_body()) }
 }
 
 /// The records of a batch without their timestamps, of which each attempt has its own.
@@ -206,8 +218,9 @@ fn contents(header: &BatchHeader, batch: &Bytes) -> Option<Vec<Record>> {
 
 /// The refusal of a repeat that cannot be compared with the first attempt.
 fn removed_records() -> HttpError {
-    let message = "the source of this log has stored a batch with this Idempotency-Key, so do not send its records \
-                   again; the repeat cannot be compared with it, because retention or compaction has removed records";
+    let message = "the source of this log has stored all or a part of an append with this Idempotency-Key, and the repeat \
+                   cannot be compared with it, because retention or compaction has removed records; another key would \
+                   store all records, and some twice";
     HttpError::new(ErrorCode::SequenceDuplicate, message)
 }
 

@@ -25,7 +25,7 @@ pub static LOGS: SystemTableDefinition = SystemTableDefinition {
         (
             "records",
             Number,
-            "the number of offsets, also those of compacted records, but not the gap of a forced promotion; NULL while a partition is not available",
+            "the number of offsets, also those of compacted records, but not the gap of a forced promotion; NULL while a partition is not available, or if compaction has hidden that gap",
         ),
         ("bytes", Number, "the size in bytes; NULL while a partition is not available"),
         ("schema", Text, "the columns of the log's schema"),

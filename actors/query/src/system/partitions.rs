@@ -26,7 +26,7 @@ pub static PARTITIONS: SystemTableDefinition = SystemTableDefinition {
         (
             "records",
             Number,
-            "the number of offsets, also those of compacted records, but not the gap of a forced promotion",
+            "the number of offsets, also those of compacted records, but not the gap of a forced promotion; NULL if compaction has hidden that gap",
         ),
         ("bytes", Number, "the size in bytes"),
         ("segments", Number, "the number of segment files"),

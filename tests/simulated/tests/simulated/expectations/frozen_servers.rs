@@ -2,6 +2,8 @@
 
 use pyralog_simulated::*;
 use pyralog_tests::binary::RunningCommand;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
 
 #[test]
 fn a_consumer_outlasts_an_idle_log_and_no_command_outlasts_a_frozen_server() {
@@ -31,5 +33,33 @@ fn a_consumer_outlasts_an_idle_log_and_no_command_outlasts_a_frozen_server() {
             let ended = command.join().unwrap();
             assert!(ended.code != 0 && ended.stderr.contains("does not answer"), "{ended:?}");
         }
+    });
+}
+
+#[test]
+fn a_consumer_outlasts_a_proxy_that_refuses_new_connections() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        cluster.log("rides").create(&[]);
+        let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+        let server = format!("http://{}", proxy.local_addr().unwrap());
+        let command = cluster.command(&["consume", "rides", "--limit=1", "--server", &server]);
+        let consuming = RunningCommand::start(command, b"");
+        let (client, _) = proxy.accept().unwrap();
+        drop(proxy);
+        let node = TcpStream::connect(cluster.node("pyramid-1").http()).unwrap();
+        for (from, to) in [(&client, &node), (&node, &client)] {
+            let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+            std::thread::spawn(move || {
+                let mut bytes = [0; 4096];
+                while let Ok(count @ 1..) = from.read(&mut bytes)
+                    && to.write_all(&bytes[..count]).is_ok()
+                {}
+            });
+        }
+        advance(45 * SECOND);
+        cluster.produce("rides", ["first"]);
+        let ended = consuming.finish();
+        assert!(ended.code == 0 && ended.stdout.contains("first"), "{ended:?}");
     });
 }

@@ -97,7 +97,7 @@ fn compact(cluster: &Cluster) {
 }
 
 #[test]
-fn a_repeat_of_compacted_records_is_refused_and_brings_no_old_value_back() {
+fn a_repeat_of_compacted_records_brings_no_old_value_back() {
     simulate(|| {
         for source_compacts in [true, false] {
             let old = Cluster::plan().start();
@@ -106,7 +106,7 @@ fn a_repeat_of_compacted_records_is_refused_and_brings_no_old_value_back() {
                 ("segment.ms", "1000"),
                 ("min.cleanable.dirty.ratio", "0"),
             ]);
-            send(&old, NODE, "order-1", &lines(1, "paid"));
+            let stored = send(&old, NODE, "order-1", &lines(1, "paid"));
             if source_compacts {
                 compact(&old);
             }
@@ -117,10 +117,9 @@ fn a_repeat_of_compacted_records_is_refused_and_brings_no_old_value_back() {
             new.mirror("promote");
             compact(&new);
             new.kill(&new.log("orders").leader());
-            for value in ["paid", "another"] {
-                let refused = send(&new, &new.running()[0], "order-1", &lines(1, value));
-                assert_eq!(refused["error"]["code"], "sequence-duplicate", "{refused}");
-            }
+            let repeat = |value| send(&new, &new.running()[0], "order-1", &lines(1, value));
+            assert_eq!(repeat("paid"), stored);
+            assert_has(repeat("another")["error"]["message"].text(), "used for other records");
             assert_eq!(new.run(&["get", "orders", "ada"]).trim(), "sent");
         }
     });
