@@ -26,7 +26,7 @@ pub trait ScarabIdSource: Send + Sync {
         None
     }
 
-    /// How far new ids are ahead of that time, in the first seconds after a restart.
+    /// How long new ids can be out of order with those of other nodes, after a start or a step of that time.
     fn lead(&self) -> Option<Duration> {
         None
     }

@@ -2,7 +2,7 @@
 
 use crate::allocator::{AllocatorRegistry, AllocatorRegistryMessage};
 use crate::endpoint_discovery::discovery_child;
-use crate::lane::{LaneActor, LaneArguments, LaneMessage};
+use crate::lane::{LaneActor, LaneArguments, LaneMessage, cluster_time_child};
 use crate::node_links::pyramid_links_child;
 use crate::pharaoh::Pharaoh;
 use crate::token_renewal::renewal_child;
@@ -30,8 +30,8 @@ pub struct PharaohArguments {
     pub health: HealthLatch,
 }
 
-/// The supervisor of the lane, the links to the other Pyramids, the allocators of leased counters,
-/// the token renewal and the endpoint discovery.
+/// The supervisor of the lane, its time, the links to the other Pyramids, the allocators of leased
+/// counters, the token renewal and the endpoint discovery.
 pub fn pharaoh_child(arguments: PharaohArguments) -> ChildSpec {
     if arguments.lane_file.is_some() {
         arguments.pharaoh.lane().enable();
@@ -40,6 +40,7 @@ pub fn pharaoh_child(arguments: PharaohArguments) -> ChildSpec {
         let mut children = Vec::new();
         if let Some(path) = &arguments.lane_file {
             children.push(lane_child(&arguments, path.clone()));
+            children.push(cluster_time_child(arguments.pharaoh.clone()));
             children.push(pyramid_links_child(arguments.pharaoh.clone()));
         }
         let pharaoh = arguments.pharaoh.clone();

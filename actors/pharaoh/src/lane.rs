@@ -1,15 +1,17 @@
 //! The node's own lane of Scarab ids. The handle issues ids without waiting. The actor keeps the
 //! lease and the durable bound ahead of them.
 //!
-//! The node's wall clock is not used. The time of a lane is the Obelisk's clock at the last grant
-//! plus the monotonic time since then.
+//! The node's wall clock is not used. The time of a lane is that of the Obelisks, which [`cluster_time`] follows.
 
 mod actor;
+mod cluster_time;
 mod keeper;
 mod waiting;
 
 pub(crate) use actor::{LaneActor, LaneArguments, LaneMessage};
+pub(crate) use cluster_time::cluster_time_child;
 
+use self::cluster_time::ClusterTime;
 use self::keeper::{BOUND_AHEAD_MS, BOUND_AHEAD_OF_IDS_MS, LaneInput};
 use crate::issuance::IssuanceSignal;
 use crate::protocol::LaneGrant;
@@ -75,8 +77,6 @@ struct LaneShared {
     has_joined: AtomicBool,
     /// A wait has timed out, and the lane has not been ready since. So further claims should not wait.
     is_overdue: AtomicBool,
-    /// The time that a restore has set. A lane that has not learned it yet issues no ids.
-    restored_time: AtomicU64,
     /// Changes when one of the above does, or the bound: waiting claims try again.
     progress: watch::Sender<u64>,
 
@@ -100,8 +100,8 @@ struct ActiveLane {
     to: LogicalTime,
     /// No id at or past this bound may be issued.
     durable_bound: LogicalTime,
-    /// The Obelisk's clock at the last grant, and the monotonic time when it arrived.
-    granted_time: LogicalTime,
+    clock: ClusterTime,
+    /// When the last grant arrived.
     granted_at: MonotonicTime,
     /// The first time of this lane. Earlier starts of this node may have used times before it.
     floor: LogicalTime,
@@ -118,9 +118,7 @@ struct RetiredLane {
 
 impl ActiveLane {
     fn time(&self, now: MonotonicTime) -> LogicalTime {
-        let passed = now.since(self.granted_at);
-        let passed_ms = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX);
-        self.granted_time.plus_ms(passed_ms)
+        self.clock.at(now)
     }
 
     /// The earliest time for new ids. After a quick restart it is ahead of `time`, which catches
@@ -154,7 +152,6 @@ impl LaneHandle {
             raises_fail: AtomicBool::new(false),
             has_joined: AtomicBool::new(false),
             is_overdue: AtomicBool::new(false),
-            restored_time: AtomicU64::new(0),
             progress: watch::Sender::new(0),
             requests: Notify::new(),
             raise_requested: AtomicBool::new(false),
@@ -187,10 +184,13 @@ impl LaneHandle {
     pub fn is_ready(&self) -> bool {
         let (active, now) = (self.active(), self.0.clock.monotonic());
         let is_overdue = self.0.is_overdue.load(Ordering::Relaxed);
-        let is_usable = |lane: &&ActiveLane| lane.next(now) < lane.to && !self.is_behind(lane, now);
-        let Some(lane) = active.as_ref().filter(is_usable) else {
+        let Some(lane) = active.as_ref().filter(|lane| lane.next(now) < lane.to) else {
             let expects_lease = self.0.has_joined.load(Ordering::Relaxed)
                 && !self.0.leases_fail.load(Ordering::Relaxed);
+            if expects_lease && active.is_some() {
+                // A step of the time has ended the lease before its extension is due.
+                self.request_time();
+            }
             return is_overdue || !expects_lease;
         };
         if self.0.raises_fail.load(Ordering::Relaxed) {
@@ -224,20 +224,20 @@ impl LaneHandle {
         }
     }
 
-    /// The cluster's time: the Obelisk's clock at the last grant plus the time since then. `None`
-    /// before the first lease.
+    /// The cluster's time. `None` before the first lease.
     pub fn time(&self) -> Option<LogicalTime> {
         let now = self.0.clock.monotonic();
         self.active().as_ref().map(|lane| lane.time(now))
     }
 
-    /// How long the time needs to reach the first id of the lane, which is ahead after a quick restart.
+    /// How long new ids can be out of order with those of other Pyramids, after a start or a step of the time.
     pub fn lead(&self) -> Option<Duration> {
         let (active, now) = (self.active(), self.0.clock.monotonic());
         let lane = active.as_ref()?;
         let lead = lane.floor.0.saturating_sub(lane.time(now).0);
-        let lead_ms = lead.div_ceil(LogicalTime::IDS_PER_MS);
-        (1..=BOUND_AHEAD).contains(&lead).then_some(Duration::from_millis(lead_ms))
+        let lead_ms = if lead <= BOUND_AHEAD { lead.div_ceil(LogicalTime::IDS_PER_MS) } else { 0 };
+        let wait = Duration::from_millis(lead_ms).max(lane.clock.until_settled(now));
+        (!wait.is_zero()).then_some(wait)
     }
 
     /// The lane's state at this moment.
@@ -264,7 +264,7 @@ impl LaneHandle {
         claim: impl FnOnce(&LaneIdGenerator, LogicalTime) -> Result<ScarabId, LaneIdError>,
     ) -> Option<ScarabId> {
         let (active, now) = (self.active(), self.0.clock.monotonic());
-        let Some(lane) = active.as_ref().filter(|lane| !self.is_behind(lane, now)) else {
+        let Some(lane) = active.as_ref() else {
             self.0.refused.fetch_add(1, Ordering::Relaxed);
             return None;
         };
@@ -293,10 +293,6 @@ impl LaneHandle {
                 None
             }
         }
-    }
-
-    fn is_behind(&self, lane: &ActiveLane, now: MonotonicTime) -> bool {
-        lane.time(now).0 < self.0.restored_time.load(Ordering::Relaxed)
     }
 
     /// Wakes the actor, once until it has raised the bound.
@@ -367,17 +363,18 @@ impl LaneHandle {
         if let Some(lane) = active.as_mut().filter(continues) {
             lane.generator.extend(grant.to);
             lane.to = lane.to.max(grant.to);
-            let time = lane.time(granted_at);
-            (lane.granted_time, lane.granted_at) = (grant.now.max(time), granted_at);
+            lane.granted_at = granted_at;
+            lane.clock.follow(grant.now, self.0.clock.monotonic());
         } else {
             let from = grant.from.max(floor);
+            // The grant may come from a new leader whose clock is behind the last leader's.
+            let time = grant.now.max(LogicalTime(floor.0.saturating_sub(BOUND_AHEAD)));
             self.0.is_overdue.store(false, Ordering::Relaxed);
             *active = Some(ActiveLane {
                 generator: LaneIdGenerator::new(grant.lane, from, grant.to),
                 to: grant.to,
                 durable_bound: LogicalTime(0),
-                // The grant may come from a new leader whose clock is behind the last leader's.
-                granted_time: grant.now.max(LogicalTime(floor.0.saturating_sub(BOUND_AHEAD))),
+                clock: ClusterTime::new(time, granted_at),
                 granted_at,
                 floor: from,
             });
@@ -386,8 +383,12 @@ impl LaneHandle {
         self.set_leases_fail(false);
     }
 
-    fn set_restored_time(&self, time: LogicalTime) {
-        self.0.restored_time.store(time.0, Ordering::Relaxed);
+    /// Learns that the Obelisks have reached `time`. A step shortens the lease, so that is extended.
+    fn follow(&self, time: LogicalTime) {
+        let mut active = self.active_mut();
+        if active.as_mut().is_some_and(|lane| lane.clock.follow(time, self.0.clock.monotonic())) {
+            self.request_time();
+        }
     }
 
     fn set_durable(&self, bound: LogicalTime) {

@@ -217,6 +217,13 @@ pub enum ObeliskRequest {
     },
     /// The last index of the directory, from a leader that a majority has confirmed. All nodes must support feature level 8.
     ConfirmIndex,
+    /// The leader's time. All nodes must support feature level 8.
+    CompareTime {
+        /// The caller's time. The leader follows it if it is later, unless `agreed_term` is the leader's term.
+        time: LogicalTime,
+        /// The term of the last leader that has followed the caller.
+        agreed_term: Option<u64>,
+    },
 }
 
 /// The start of a node.
@@ -315,6 +322,13 @@ pub enum ObeliskResponse {
     Leases(Vec<LeaseView>),
     /// To `ConfirmIndex`.
     Index(u64),
+    /// To `CompareTime`.
+    Time {
+        /// The leader's time.
+        time: LogicalTime,
+        /// The leader's Raft term.
+        term: u64,
+    },
 }
 
 /// A lease that is held.

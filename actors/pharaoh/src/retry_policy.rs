@@ -56,6 +56,7 @@ impl RetryPolicy {
             | ObeliskRequest::ListLeases { .. }
             | ObeliskRequest::GetCounterBounds { .. }
             | ObeliskRequest::ConfirmIndex
+            | ObeliskRequest::CompareTime { .. }
             | ObeliskRequest::ListObelisks
             | ObeliskRequest::AddObelisk { .. }
             | ObeliskRequest::RemoveObelisk { .. } => RetryPolicy::Leader,
@@ -102,12 +103,13 @@ pub(crate) enum AttemptResult {
 }
 
 /// Whether the caller must know that the request may have been executed. That does not matter
-/// for lanes: a lane is leased again, and the unused lease runs out. `ConfirmIndex` changes nothing.
+/// for lanes: a lane is leased again, and the unused lease runs out. `ConfirmIndex` and `CompareTime` store nothing.
 pub(crate) fn may_leave_doubt(request: &ObeliskRequest) -> bool {
     match request {
         ObeliskRequest::LeaseLane { .. }
         | ObeliskRequest::ReleaseLane { .. }
-        | ObeliskRequest::ConfirmIndex => false,
+        | ObeliskRequest::ConfirmIndex
+        | ObeliskRequest::CompareTime { .. } => false,
         ObeliskRequest::WithDirectoryVersion { request, .. } => may_leave_doubt(request),
         _ => true,
     }

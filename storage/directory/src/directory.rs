@@ -194,7 +194,7 @@ impl Directory {
     }
 
     /// The time of the cluster that this one was restored from, as of that restore.
-    pub fn restored_time(&self) -> LogicalTime {
+    fn restored_time(&self) -> LogicalTime {
         LogicalTime::from_unix_ms(self.counter_floor(CounterNumber::TIME))
     }
 

@@ -100,6 +100,8 @@ impl FeatureLevel {
     pub const KEY_SESSIONS: FeatureLevel = FeatureLevel(8);
     /// Obelisks that support this level confirm the last index of the directory. The level need not be raised.
     pub const CONFIRMED_INDEX: FeatureLevel = FeatureLevel(8);
+    /// Nodes that support this level compare their times. The level need not be raised.
+    pub const COMPARED_TIMES: FeatureLevel = FeatureLevel(8);
     /// Pyramids that support this level pass the directory on to each other. The level need not be raised.
     pub const PEER_DIRECTORY: FeatureLevel = FeatureLevel(8);
     /// The level from which added partitions are announced before they take records.

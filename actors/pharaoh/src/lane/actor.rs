@@ -19,8 +19,6 @@ use tokio::task::JoinHandle;
 
 /// How long the release of the lane may delay the end of the node.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
-/// How often a lane that is behind a restored time asks again.
-const TIME_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(RactorMessage)]
 pub(crate) enum LaneMessage {
@@ -98,7 +96,6 @@ impl Actor for LaneActor {
             listeners: vec![
                 forward_membership(&pharaoh, myself.clone()),
                 forward_issuance_error(&pharaoh, myself.clone()),
-                forward_restored_time(&pharaoh, myself.clone()),
                 forward_requests(&lane, myself),
             ],
             granted_at: pharaoh.shared().clock.monotonic(),
@@ -193,6 +190,7 @@ impl LaneActorState {
             }
             LaneEffect::Use { grant, floor } => {
                 self.lane.install(grant, floor, self.granted_at);
+                self.lane.follow(self.pharaoh.hub().directory().clock());
                 self.pharaoh.shared().notify_change();
             }
             LaneEffect::Raise(bound) => self.raise(myself, bound),
@@ -326,23 +324,6 @@ fn forward_issuance_error(pharaoh: &Pharaoh, myself: ActorRef<LaneMessage>) -> J
     tokio::spawn(async move {
         if error.wait_for(Option::is_some).await.is_ok() {
             let _ = myself.cast(LaneMessage::Input(LaneInput::Fenced));
-        }
-    })
-}
-
-/// A restore can set the time of the Obelisks forward. The lane would learn that only with its next lease.
-fn forward_restored_time(pharaoh: &Pharaoh, myself: ActorRef<LaneMessage>) -> JoinHandle<()> {
-    let (mut directories, lane) = (pharaoh.hub().watch(), pharaoh.lane());
-    tokio::spawn(async move {
-        loop {
-            let restored = directories.borrow_and_update().restored_time();
-            lane.set_restored_time(restored);
-            if restored > LogicalTime(0) && lane.time().is_none_or(|time| time < restored) {
-                let _ = myself.cast(LaneMessage::Input(LaneInput::TimeRequested));
-                tokio::time::sleep(TIME_CHECK_INTERVAL).await;
-            } else if directories.changed().await.is_err() {
-                return;
-            }
         }
     })
 }

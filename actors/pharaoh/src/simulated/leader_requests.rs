@@ -63,6 +63,9 @@ impl SimObelisk {
             ObeliskRequest::ConfirmIndex => {
                 Ok(ObeliskResponse::Index(self.state().cluster.directory.last_index()))
             }
+            ObeliskRequest::CompareTime { .. } => {
+                Ok(ObeliskResponse::Time { time: self.now(), term: 1 })
+            }
             ObeliskRequest::ListObelisks => Ok(ObeliskResponse::Obelisks(self.obelisks())),
             ObeliskRequest::AddObelisk { name } => {
                 let number = self.obelisk_named(&name)?;

@@ -9,6 +9,7 @@ mod cut_off_nodes;
 mod default_replicas;
 mod failovers;
 mod frozen_servers;
+mod key_order;
 mod missed_moves;
 mod moves;
 mod transactional;
