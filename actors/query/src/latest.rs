@@ -2,6 +2,7 @@
 //! offset decides within a partition, and the time of the append between partitions.
 
 use crate::catalog::QuerySnapshot;
+use crate::errors::external;
 use crate::functions::builtin::ranks::{
     RANK_IN_LOG, RANK_IN_PARTITION, RANKED_OFFSET, RANKED_PARTITION,
 };
@@ -32,8 +33,10 @@ impl SchemaProvider for LatestSchema {
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>> {
         let Some(log) = self.logs.table(name).await? else { return Ok(None) };
-        let by_timestamp = self.snapshot.log(name).is_some_and(|log| log.is_from_mirror);
-        Ok(Some(Arc::new(ViewTable::new(view_of(log, by_timestamp)?, None))))
+        let metadata = self.snapshot.log(name).expect("each table of this schema is a log");
+        let records = self.snapshot.shen().records();
+        let copied_until_ms = records.copied_until_ms(metadata).await.map_err(external)?;
+        Ok(Some(Arc::new(ViewTable::new(view_of(log, copied_until_ms)?, None))))
     }
 
     fn table_exist(&self, name: &str) -> bool {
@@ -45,17 +48,19 @@ impl SchemaProvider for LatestSchema {
 ///
 /// The optimizer copies filters on the columns of the join to both sides. One on `_key` reaches both scans.
 /// The others stay above the aggregates, so they cannot bring back an old record.
-fn view_of(log: Arc<dyn TableProvider>, by_timestamp: bool) -> Result<LogicalPlan> {
+fn view_of(log: Arc<dyn TableProvider>, copied_until_ms: i64) -> Result<LogicalPlan> {
     let source = provider_as_source(log);
     let records = LogicalPlanBuilder::scan("records", Arc::clone(&source), None)?.build()?;
     let columns = records.schema().columns().into_iter().map(Expr::Column);
     let time = cast(col("_timestamp"), DataType::Int64);
-    let id = match by_timestamp {
-        true => lit(0_u64),
-        false => when(col("_scarab_id").is_null(), lit(0_u64)).otherwise(col("_scarab_id"))?,
-    };
-    let in_partition =
-        RANK_IN_PARTITION.call([col("_offset"), col("_value").is_not_null(), time, id]);
+    let id = when(col("_scarab_id").is_null(), lit(0_u64)).otherwise(col("_scarab_id"))?;
+    let in_partition = RANK_IN_PARTITION.call([
+        col("_offset"),
+        col("_value").is_not_null(),
+        time,
+        id,
+        lit(copied_until_ms),
+    ]);
     let in_log = RANK_IN_LOG.call([col("_last"), col("_partition")]);
     let of = |table: &str| {
         ["_partition", "_key", "_offset"].map(|name| Column::new(Some(table), name)).to_vec()

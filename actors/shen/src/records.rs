@@ -2,6 +2,7 @@
 //!
 //! - `validation`, `record_keys`, `appends`: the way of a batch into a partition. `mirrored`: that of a mirror's batch.
 //! - `reads`, `find_key`: reads of batches and of keys. `following` waits for new records.
+//! - `copied_order`: which records a mirror has copied, so that their ids do not sort them.
 //! - `cold`, `cold_keys`: the same for records that are only in the bucket.
 //! - `follower`: reads from a replica that does not lead.
 //! - `reader`: turns batches into the records that a reader may see. `gaps`: finds offsets without records.
@@ -17,6 +18,7 @@ mod announcements;
 mod appends;
 mod cold;
 mod cold_keys;
+mod copied_order;
 mod failover;
 mod find_key;
 mod follower;
@@ -37,6 +39,7 @@ mod validation;
 pub use all_nodes::StartedRead;
 pub(crate) use announcements::explained;
 pub use appends::ValidatedAppend;
+pub(crate) use copied_order::UnmarkedLogs;
 pub(crate) use failover::after_queueing;
 pub use find_key::FindKey;
 pub use follower::Follower;

@@ -49,6 +49,7 @@ pub struct ClusterView {
     /// `None` if this node has no bucket.
     pub(crate) tier: Option<Tier>,
     views: Arc<DirectoryViewCache>,
+    pub(crate) unmarked_logs: Arc<crate::records::UnmarkedLogs>,
     leaderless: Arc<LeaderlessSince>,
     pub(crate) schemas: Arc<crate::schema_log::FollowedSchemas>,
 }
@@ -71,6 +72,7 @@ impl ClusterView {
             tier: None,
             planner: SharedPlannerState::default(),
             views: Arc::default(),
+            unmarked_logs: Arc::default(),
             leaderless: Arc::default(),
             schemas: Arc::default(),
         }

@@ -20,7 +20,7 @@ use crate::directory::Directory;
 use crate::entry::NodeEntry;
 use crate::entry::PartitionAssignment::Repeated;
 use crate::error::DirectoryError;
-use crate::{BackupCommand, MirrorCommand, PropertyChange};
+use crate::{BackupCommand, MirrorCommand, MirroredLogChange, PropertyChange};
 use pyralog_model::{LogSettings, NodeName, Schema, StoreId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -173,6 +173,7 @@ impl DirectoryCommand {
             DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.first_shards().is_some() => FeatureLevel::SPLIT_SHARDS,
             DirectoryCommand::Backup(command) => command.required_level(),
             DirectoryCommand::Mirror(MirrorCommand::AcceptOtherSchemas(_)) => FeatureLevel::OTHER_SCHEMAS,
+            DirectoryCommand::Mirror(MirrorCommand::ChangeLogs(_, changes)) if changes.iter().any(|(_, it)| matches!(it, MirroredLogChange::PromotedAt(_))) => FeatureLevel::LOG_MARKS,
             DirectoryCommand::Mirror(_) => FeatureLevel::MIRRORS,
             DirectoryCommand::Access(changes) => changes.iter().map(|it| it.required_level()).fold(FeatureLevel::ACCESS, Ord::max),
             _ if self.settings().is_some_and(LogSettings::is_tiered) => FeatureLevel::BUCKET,

@@ -142,6 +142,8 @@ pub enum MirroredLogChange {
         /// The next stage.
         to: MirrorStage,
     },
+    /// Stores [`LogSettings::promoted_ms`] while the log is being promoted. It needs feature level 8.
+    PromotedAt(i64),
 }
 
 impl MirrorCommand {
@@ -195,6 +197,7 @@ impl MirroredLog {
                 self.complete_ms = self.complete_ms.max(*time_ms)
             }
             MirroredLogChange::Stage { to, .. } => self.stage = *to,
+            MirroredLogChange::PromotedAt(_) => {}
         }
     }
 }
@@ -317,6 +320,9 @@ impl Directory {
             MirroredLogChange::Stage { from, .. } => {
                 from.is_read_only() && own.is_some_and(|log| log.stage == *from)
             }
+            MirroredLogChange::PromotedAt(_) => {
+                exists && own.is_some_and(|log| matches!(log.stage, MirrorStage::Promoting { .. }))
+            }
             MirroredLogChange::Diverged(number, _) => {
                 own.is_some() && self.log(name).is_some_and(|log| log.number == *number)
             }
@@ -343,6 +349,12 @@ impl Directory {
                     match change {
                         MirroredLogChange::Claim(log) => _ = logs.insert(name.clone(), log.clone()),
                         _ => logs.get_mut(name).expect("the command was validated").apply(change),
+                    }
+                }
+                for (name, change) in changes {
+                    if let MirroredLogChange::PromotedAt(unix_ms) = *change {
+                        let number = self.log(name).expect("the command was validated").number;
+                        self.change_log(number, |log| log.entry.settings.set_promoted_ms(unix_ms));
                     }
                 }
             }

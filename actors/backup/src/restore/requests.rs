@@ -8,7 +8,8 @@ use pyralog_directory::{
     RestoreSource, RestoreStage, ScramMechanism,
 };
 use pyralog_model::{
-    ApiError, ClusterId, ErrorCode, LogName, LogNumber, LogSettings, RegistryOwner, SCHEMAS_LOG,
+    ApiError, ClusterId, ErrorCode, LogMark, LogName, LogNumber, LogSettings, RegistryOwner,
+    SCHEMAS_LOG,
 };
 use pyralog_shen::UploadOrder;
 use pyralog_tier::{BackupCatalog, RestorePoint, RestoreTarget};
@@ -154,6 +155,9 @@ impl Backups {
         }
         if entry.name.as_str() != SCHEMAS_LOG {
             entry.settings.set_registry_owner(RegistryOwner::Clients);
+        }
+        if entry.settings.has_mark(LogMark::Mirrored) && entry.settings.promoted_ms().is_none() {
+            entry.settings.set_promoted_ms(self.pharaoh.lane().time_after_ids_ms().await);
         }
         // Compaction may be the mistake that the restore is to undo.
         let policy = until_ms.map(|_| "cleanup.policy");

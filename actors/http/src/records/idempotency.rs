@@ -17,13 +17,13 @@
 //! Releases before feature level 8 cannot look for them. While the cluster has such a node, a batch keeps the session that
 //! the collector gives it: a hash of the user, the key and its lines, with the epoch and the sequence 0.
 //!
-//! A mirror keeps the producer id, but only a part of the hash. So a promoted log refuses each repeat of a copied batch. The
-//! request then compares the records, or that part if some of them are removed.
+//! A mirror keeps the producer id, but not the base sequence. So a promoted log refuses each repeat of a copied batch, and
+//! the request then compares the records.
 
 use super::batch_collector::FullBatch;
 use crate::error::HttpError;
 use bytes::Bytes;
-use pyralog_directory::FeatureLevel;
+use futures::future::try_join_all;
 use pyralog_model::{
     ApiError, BATCH_RECORDS_BYTES_MAX, BatchHeader, ErrorCode, HASHED_PRODUCER_ID_MIN, LogNumber,
     MIRRORED_KEY, Offset, PartitionId, ProducerEpoch, Record, decode_records, with_session,
@@ -72,9 +72,8 @@ pub struct KeyedAppend {
     digest: RequestHash,
     /// The number of batches so far, by partition.
     batches: BTreeMap<u32, u64>,
-    /// The last sequence numbers of the first batches that earlier attempts have stored, by partition. Those of
-    /// a mirror have none.
-    earlier: BTreeMap<u32, Option<i32>>,
+    /// The first batches that earlier attempts have stored, by partition.
+    earlier: BTreeMap<u32, FoundSession>,
 }
 
 impl KeyedAppend {
@@ -89,9 +88,7 @@ impl KeyedAppend {
         let first_partitions =
             earlier.first().map(|found| (found.epoch & !MIRRORED_KEY).max(1).unsigned_abs());
         let partitions = first_partitions.map(u32::from).or(partitions);
-        let sequence =
-            |found: &FoundSession| (found.epoch < MIRRORED_KEY).then_some(found.last_sequence);
-        let earlier = earlier.iter().map(|found| (found.partition.partition.0, sequence(found)));
+        let earlier = earlier.iter().map(|found| (found.partition.partition.0, *found));
         KeyedAppend {
             log: log.number,
             key,
@@ -112,7 +109,7 @@ impl KeyedAppend {
         if partitions <= log.partitions {
             return Ok(());
         }
-        let is_mirrored = self.earlier.values().any(Option::is_none);
+        let is_mirrored = self.earlier.values().any(FoundSession::is_mirrored);
         if is_mirrored && partitions > shen.records().with_all_partitions(log).await?.partitions {
             return Err(HttpError::invalid(format!(
                 "the source of this log had {partitions} partitions when it stored records with this \
@@ -140,26 +137,24 @@ impl KeyedAppend {
         // With 30 bits, the sequence numbers of a batch do not wrap.
         let sequence = (self.digest.with(&[u8::from(is_end)]).0 >> 34) as i32;
         let epoch = i16::try_from(self.partitions).expect("a log has at most 10,000 partitions");
-        let may_be_upgraded = shen.view().directory().level() < FeatureLevel::KEY_SESSIONS;
-        for full in batches {
+        // An attempt before the upgrade of the last node, here or at a source, may have stored a batch as it is.
+        let as_collected = batches.iter().map(|full| find_session(shen, self.log, full));
+        let as_collected = try_join_all(as_collected).await?;
+        for (full, as_collected) in batches.iter_mut().zip(as_collected) {
             let count = self.batches.entry(full.partition).or_default();
             let session = ProducerEpoch { id: session_of(self.key, *count), epoch };
             *count += 1;
-            let last_sequence = sequence + full.header.record_count - 1;
-            let earlier = self.earlier.remove(&full.partition);
-            if earlier.flatten().is_some_and(|last| last != last_sequence) {
-                return Err(other_body());
-            }
-            // An attempt before the upgrade of the last node may have stored the batch as it is.
-            let (id, lines) =
-                ([PartitionId::new(self.log.0, full.partition)], full.header.producer_id);
-            if !may_be_upgraded || shen.records().find_session(&id, lines, 0).await?.is_empty() {
+            if as_collected.is_none() {
                 (full.header, full.batch) =
                     with_session(&full.header, &full.batch, session, sequence);
             }
-            if earlier == Some(None) {
-                // Another body must be refused before a part of it is stored.
-                find_mirrored(shen, self.log, full).await?;
+            // Another body must be refused before a part of it is stored.
+            match self.earlier.remove(&full.partition) {
+                Some(found) if found.is_mirrored() => compare(shen, &found, full).await?,
+                Some(found) if found.last_sequence != sequence + full.header.record_count - 1 => {
+                    return Err(other_body());
+                }
+                _ => {}
             }
         }
         if is_end && !self.earlier.is_empty() { Err(other_body()) } else { Ok(()) }
@@ -175,39 +170,38 @@ pub async fn find_mirrored(
     log: LogNumber,
     full: &FullBatch,
 ) -> Result<Option<Offset>, HttpError> {
+    let found = find_session(shen, log, full).await?;
+    let Some(found) = found.filter(FoundSession::is_mirrored) else { return Ok(None) };
+    compare(shen, &found, full).await.map(|()| Some(found.last_batch))
+}
+
+async fn find_session(
+    shen: &Shen,
+    log: LogNumber,
+    full: &FullBatch,
+) -> Result<Option<FoundSession>, ApiError> {
     let id = PartitionId::new(log.0, full.partition);
-    let found = shen.records().find_session(&[id], full.header.producer_id, 0).await?;
-    let Some(found) = found.first().filter(|found| found.epoch >= MIRRORED_KEY) else {
-        return Ok(None);
-    };
+    Ok(shen.records().find_session(&[id], full.header.producer_id, 0).await?.pop())
+}
+
+/// Checks that the mirrored batch of a session is committed, and has the records of `full`.
+async fn compare(shen: &Shen, found: &FoundSession, full: &FullBatch) -> Result<(), HttpError> {
     if !found.is_committed {
         return Err(ApiError::unavailable("the partition").into());
+    } else if found.epoch == MIRRORED_KEY {
+        // The source has kept the session of the collector, whose id is a hash of the records.
+        return Ok(());
     }
-    let stored = match shen.records().read(id, found.last_batch, 1).await {
-        Err(error) if error.code == ErrorCode::OffsetOutOfRange => None,
-        read => Some(
-            read?
-                .batches
-                .into_iter()
-                .next()
-                .ok_or_else(|| ApiError::unavailable("the partition"))?,
-        ),
+    let read = match shen.records().read(found.partition, found.last_batch, 1).await {
+        Err(error) if error.code == ErrorCode::OffsetOutOfRange => return Err(removed_records()),
+        read => read?,
     };
-    let whole = stored.and_then(|batch| {
-        let header = BatchHeader::parse(&batch).ok()?;
-        let is_whole = header.producer_id == full.header.producer_id
-            && header.records() == header.offset_count();
-        is_whole.then(|| contents(&header, &batch))?
+    let stored = read.batches.first().ok_or_else(|| ApiError::unavailable("the partition"))?;
+    let header = BatchHeader::parse(stored).ok().filter(|header| {
+        header.producer_id == full.header.producer_id && header.records() == header.offset_count()
     });
-    let is_same = match whole {
-        Some(copied) => Some(copied) == contents(&full.header, &full.batch),
-        None => {
-            let sequence =
-                found.last_sequence.wrapping_sub(full.header.record_count - 1) & i32::MAX;
-            full.header.has_hash_of(sequence).ok_or_else(removed_records)?
-        }
-    };
-    if is_same { Ok(Some(found.last_batch)) } else { Err(other_body()) }
+    let copied = header.and_then(|header| contents(&header, stored)).ok_or_else(removed_records)?;
+    if Some(copied) == contents(&full.header, &full.batch) { Ok(()) } else { Err(other_body()) }
 }
 
 /// The records of a batch without their timestamps, of which each attempt has its own.

@@ -8,7 +8,7 @@ use crate::source::{
     OffsetKind, SourcePartition, source_unavailable,
 };
 use crate::topic_settings::{COPIED_KEYS, TOPICS_PER_REQUEST, tombstone_ms};
-use pyralog_directory::MirrorStage;
+use pyralog_directory::{FeatureLevel, MirrorStage};
 use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -241,6 +241,9 @@ impl Fetcher {
         copy.append = Some(tokio::spawn(async move {
             let _memory = memory;
             mirror.admit_schema_ids(id.log, &batches).await?;
+            if batches.iter().any(|(header, _)| header.has_mirrored_key()) {
+                mirror.node.shen.admin().prefer_level(FeatureLevel::MIRRORED_KEYS).await?;
+            }
             mirror
                 .node
                 .shen

@@ -9,8 +9,10 @@ use crate::orders::{MirrorOrder, MirrorReport, SealedPartition};
 use crate::source::OffsetKind;
 use futures::future::join_all;
 use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
-use pyralog_directory::{Directory, LogEntry, MirrorStage, MirroredLog, MirroredLogChange};
-use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId};
+use pyralog_directory::{
+    Directory, FeatureLevel, LogEntry, MirrorStage, MirroredLog, MirroredLogChange,
+};
+use pyralog_model::{ApiError, ErrorCode, LogName, Offset, PartitionId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,7 +95,7 @@ impl Mirror {
         };
         let opened =
             forced.iter().map(|log| change(log, MirrorStage::Promoted { source_ends: None }));
-        self.node.change_logs(&self.name, opened.collect()).await?;
+        self.change_stages(opened.collect()).await?;
         if !planned.is_empty() {
             let ends = self
                 .source_ends(&*self.metadata(Duration::ZERO).await?, &planned, OffsetKind::End)
@@ -107,7 +109,7 @@ impl Mirror {
                     false => change(log, MirrorStage::Mirroring),
                 }
             });
-            self.node.change_logs(&self.name, decided.collect()).await?;
+            self.change_stages(decided.collect()).await?;
         }
         waiting.first().map_or(Ok(()), |(log, _)| {
             let message = format!(
@@ -116,6 +118,27 @@ impl Mirror {
             );
             report.check().and(Err(ApiError::new(ErrorCode::Unavailable, message)))
         })
+    }
+
+    /// Ends promotions. A log that opens first gets the time that separates its copied records from those of clients.
+    async fn change_stages(
+        &self,
+        stages: Vec<(LogName, MirroredLogChange)>,
+    ) -> Result<(), ApiError> {
+        let opened = stages.iter().filter(|(_, change)| {
+            matches!(change, MirroredLogChange::Stage { to: MirrorStage::Promoted { .. }, .. })
+        });
+        let (opened, mut changes) =
+            (Vec::from_iter(opened.map(|(name, _)| name.clone())), Vec::new());
+        let shen = &self.node.shen;
+        if !opened.is_empty() && shen.admin().prefer_level(FeatureLevel::LOG_MARKS).await? {
+            let time = MirroredLogChange::PromotedAt(
+                shen.view().pharaoh().lane().time_after_ids_ms().await,
+            );
+            changes.extend(opened.into_iter().map(|name| (name, time.clone())));
+        }
+        changes.extend(stages);
+        self.node.change_logs(&self.name, changes).await
     }
 
     /// Confirms the partitions that this node leads.

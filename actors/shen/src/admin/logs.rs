@@ -90,6 +90,7 @@ impl Administration {
                     matches!(copies, Copies::AtMost(most) if self.count_of(copies) < most);
                 settings.set_mark(LogMark::DefaultReplicas, has_fewer);
                 settings.set_mark(LogMark::Mirrored, is_mirrored);
+                settings.set_mark(LogMark::Original, !is_mirrored);
             }
             let schema = schema.map(|schema| self.storable_schema(schema));
             let command = create_command(name.clone(), partitions, settings, schema);

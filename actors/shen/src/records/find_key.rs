@@ -64,7 +64,7 @@ impl Records {
                 found
             }
         };
-        Ok(merge_newest_first(found, find.records_max, log.is_from_mirror))
+        self.merge(log, find, found).await
     }
 
     /// Like `find_key`, in partitions of this node.
@@ -102,8 +102,19 @@ impl Records {
             if is_empty && find.before.is_none() && searched.iter().any(is_compacted) {
                 continue;
             }
-            return Ok(merge_newest_first(found, find.records_max, log.is_from_mirror));
+            return self.merge(log, find, found).await;
         }
+    }
+
+    async fn merge(
+        &self,
+        log: &LogMetadata,
+        find: &FindKey,
+        found: Vec<Vec<FoundRecord>>,
+    ) -> Result<Vec<FoundRecord>, ApiError> {
+        let is_spread = found.iter().filter(|records| !records.is_empty()).count() > 1;
+        let copied_until_ms = if is_spread { self.copied_until_ms(log).boxed().await? } else { 0 };
+        Ok(merge_newest_first(found, find.records_max, copied_until_ms))
     }
 
     /// One lookup for each partition, up to the end of its committed records.
@@ -151,15 +162,14 @@ fn no_index(log: &LogMetadata) -> ApiError {
 fn merge_newest_first(
     found: Vec<Vec<FoundRecord>>,
     records_max: usize,
-    by_timestamp: bool,
+    copied_until_ms: i64,
 ) -> Vec<FoundRecord> {
     let mut partitions: Vec<_> =
         found.into_iter().map(|found| found.into_iter().peekable()).collect();
     let (mut merged, mut value_bytes) = (Vec::new(), 0);
     while merged.len() < records_max && value_bytes < VALUES_BYTES_MAX {
         let time = |found: &FoundRecord| {
-            let id = found.scarab_id.filter(|_| !by_timestamp);
-            (append_order(id, found.record.timestamp), found.offset)
+            (append_order(found.scarab_id, found.record.timestamp, copied_until_ms), found.offset)
         };
         let heads = partitions.iter_mut().enumerate();
         let times = heads.filter_map(|(at, records)| Some((time(records.peek()?), at)));
@@ -199,13 +209,13 @@ mod tests {
         let places = |merged: &[FoundRecord]| -> Vec<(u32, u64)> {
             merged.iter().map(|found| (found.partition.partition.0, found.offset.0)).collect()
         };
-        let merged = merge_newest_first(partitions.clone(), 10, false);
+        let merged = merge_newest_first(partitions.clone(), 10, 0);
         assert_eq!(places(&merged), [(2, 4), (0, 9), (0, 3), (2, 2)]);
-        assert_eq!(places(&merge_newest_first(partitions.clone(), 1, false)), [(2, 4)]);
+        assert_eq!(places(&merge_newest_first(partitions.clone(), 1, 0)), [(2, 4)]);
         // The list of partition 2 was cut after its first record, which is too long for more.
         let mut long = found(2, 4, 60);
         long.record.value = Some(vec![0; VALUES_BYTES_MAX].into());
-        let cut = merge_newest_first(vec![partitions[0].clone(), vec![long]], 10, false);
+        let cut = merge_newest_first(vec![partitions[0].clone(), vec![long]], 10, 0);
         assert_eq!(places(&cut), [(2, 4)]);
     }
 }

@@ -5,7 +5,7 @@ use super::all_nodes::PartitionHost;
 use crate::shen::Shen;
 use futures::future::try_join_all;
 use pyralog_cluster::{CallServiceId, NodeRequest};
-use pyralog_model::{ApiError, NodeNumber, Offset, PartitionId};
+use pyralog_model::{ApiError, MIRRORED_KEY, NodeNumber, Offset, PartitionId};
 use pyralog_partition::ServedPartition;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -23,6 +23,13 @@ pub struct FoundSession {
     pub last_batch: Offset,
     /// False while the last batch can still be lost with its leader.
     pub is_committed: bool,
+}
+
+impl FoundSession {
+    /// True if a mirror has stored the last batch of this session of an idempotency key.
+    pub fn is_mirrored(&self) -> bool {
+        self.epoch >= MIRRORED_KEY
+    }
 }
 
 #[derive(Serialize, Deserialize)]

@@ -13,7 +13,7 @@ pub struct LogMetadata {
     entry: LogEntry,
     /// Kafka's id of the topic.
     pub topic_id: [u8; 16],
-    /// True if a mirror has filled the log. The order of its appends then says nothing about different partitions.
+    /// True if a mirror has filled the log.
     pub is_from_mirror: bool,
 }
 

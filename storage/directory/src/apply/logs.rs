@@ -202,7 +202,7 @@ impl Directory {
         }
     }
 
-    pub(super) fn change_log(&mut self, number: LogNumber, change: impl FnOnce(&mut PlacedLog)) {
+    pub(crate) fn change_log(&mut self, number: LogNumber, change: impl FnOnce(&mut PlacedLog)) {
         if let Some(log) = Arc::make_mut(&mut self.logs).get_mut(&number) {
             change(Arc::make_mut(log));
         }

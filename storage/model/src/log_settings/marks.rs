@@ -9,8 +9,10 @@ const MARKS: &str = "pyralog.marks";
 const ANNOUNCED: &str = "pyralog.announced.partitions";
 /// Counts the changes of the settings, so that a change cannot undo one that it did not know.
 const REVISION: &str = "pyralog.revision";
+/// The time of the cluster between the last append of a mirror and the first one of a client.
+const PROMOTED: &str = "pyralog.promoted.ms";
 /// The keys of these settings.
-pub(super) const KEYS: [&str; 3] = [MARKS, ANNOUNCED, REVISION];
+pub(super) const KEYS: [&str; 4] = [MARKS, ANNOUNCED, REVISION, PROMOTED];
 
 /// A fact about the past of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,17 +23,20 @@ pub enum LogMark {
     AddedPartitions,
     /// A mirror has created it, and has copied each partition at its own pace.
     Mirrored,
+    /// No mirror has created it. A log from before feature level 8 can lack both marks.
+    Original,
 }
 
 impl LogMark {
-    const ALL: [LogMark; 3] =
-        [LogMark::DefaultReplicas, LogMark::AddedPartitions, LogMark::Mirrored];
+    const ALL: [LogMark; 4] =
+        [LogMark::DefaultReplicas, LogMark::AddedPartitions, LogMark::Mirrored, LogMark::Original];
 
     fn name(self) -> &'static str {
         match self {
             LogMark::DefaultReplicas => "default-replicas",
             LogMark::AddedPartitions => "added-partitions",
             LogMark::Mirrored => "mirrored",
+            LogMark::Original => "original",
         }
     }
 }
@@ -42,6 +47,7 @@ pub(super) fn validate(key: &str, value: &str) -> Option<Result<(), &'static str
     match key {
         MARKS => Some(value.split(',').all(is_known).then_some(()).ok_or("a list of marks")),
         ANNOUNCED | REVISION => Some(value.parse::<u32>().map(drop).map_err(|_| "a number")),
+        PROMOTED => Some(value.parse::<i64>().map(drop).map_err(|_| "a number")),
         _ => None,
     }
 }
@@ -52,7 +58,7 @@ impl LogSettings {
         self.given.get(MARKS).is_some_and(|names| names.split(',').any(|name| name == mark.name()))
     }
 
-    /// Takes over the marks, the revision and the number of announced partitions.
+    /// Takes over all settings of this module.
     pub fn copy_marks(&mut self, from: &LogSettings) {
         let marks = from.given.iter().filter(|(key, _)| KEYS.contains(&key.as_str()));
         self.given.extend(marks.map(|(key, value)| (key.clone(), value.clone())));
@@ -66,6 +72,18 @@ impl LogSettings {
     /// Stores the number of partitions that every reader learns of.
     pub fn set_announced_partitions(&mut self, count: u32) {
         self.given.insert(ANNOUNCED.to_owned(), count.to_string());
+    }
+
+    /// When the log was promoted, in milliseconds since 1970, if that was at feature level 8 or later.
+    pub fn promoted_ms(&self) -> Option<i64> {
+        self.given.get(PROMOTED)?.parse().ok()
+    }
+
+    /// Stores the time of the promotion, in the next revision.
+    pub fn set_promoted_ms(&mut self, unix_ms: i64) {
+        self.set_next_revision(&self.clone());
+        self.set_mark(LogMark::Mirrored, true);
+        self.given.insert(PROMOTED.to_owned(), unix_ms.to_string());
     }
 
     /// The number of changes that were made at feature level 8 or later.

@@ -9,13 +9,7 @@
 //! ```
 //!
 //! A batch with an idempotency key keeps its session, so that a repeat after a promotion finds it. Its epoch gets the
-//! bit [`MIRRORED_KEY`]. Its base sequence has the complement of the value above, because it must not be negative. If that
-//! leaves room, it also has the upper half of the sequence at the source, which is a hash of the request.
-//!
-//! ```text
-//!   base sequence   0 │ 1 │ 14 bits of the hash │ 16 bits of the complement
-//!                   0 │ 0 │ 30 bits of the complement
-//! ```
+//! bit [`MIRRORED_KEY`], and its base sequence is the complement of the value above, because it must not be negative.
 
 use super::{
     BATCH_RECORDS_BYTES_MAX, COMPACTED_BATCH_RECORDS_MAX, RawRecord, RecordsError,
@@ -25,10 +19,8 @@ use crate::batch::{TRANSACTIONAL, field, write_crc};
 use crate::{BatchHeader, HASHED_PRODUCER_ID_MIN, LeaderEpoch, Offset};
 use bytes::Bytes;
 
-/// Marks the producer epoch of a mirrored batch with an idempotency key. The other bits have a number of partitions.
+/// Marks the producer epoch of a mirrored batch with an idempotency key. The other bits are those of the source.
 pub const MIRRORED_KEY: i16 = 1 << 14;
-const HAS_HASH: i32 = 1 << 30;
-const HASH_BITS: i32 = HAS_HASH - (1 << 16);
 const UNKNOWN_EPOCH: i32 = -2;
 const FIRST_EPOCH: i32 = -3;
 
@@ -38,9 +30,9 @@ impl BatchHeader {
         self.has_mirrored_key() || self.producer_id < 0 && self.base_sequence <= UNKNOWN_EPOCH
     }
 
-    /// True if the batch has the session of an idempotency key, in the form that a mirror keeps.
+    /// True if the batch has the session of an idempotency key.
     pub fn has_key_session(&self) -> bool {
-        self.producer_id >= HASHED_PRODUCER_ID_MIN && self.producer_epoch > 0
+        self.producer_id >= HASHED_PRODUCER_ID_MIN
     }
 
     /// True if a mirror has stored the batch with the session of its idempotency key.
@@ -50,29 +42,9 @@ impl BatchHeader {
 
     /// The leader epoch that a mirrored batch has at its source, if that is known.
     pub fn source_epoch(&self) -> Option<LeaderEpoch> {
-        let value = match (self.has_mirrored_key(), self.base_sequence) {
-            (true, sequence) if sequence >= HAS_HASH => !(sequence & !(HAS_HASH | HASH_BITS)),
-            (true, sequence) => !sequence,
-            (false, sequence) => sequence,
-        };
+        let value = if self.has_mirrored_key() { !self.base_sequence } else { self.base_sequence };
         (self.is_mirrored() && value <= FIRST_EPOCH)
             .then(|| LeaderEpoch(FIRST_EPOCH.abs_diff(value)))
-    }
-
-    /// True if a mirror's copy of this batch with a key can have this base sequence. `None` if that has no hash.
-    pub fn has_hash_of(&self, mirrored_sequence: i32) -> Option<bool> {
-        (mirrored_sequence >= HAS_HASH)
-            .then_some((mirrored_sequence ^ self.base_sequence) & HASH_BITS == 0)
-    }
-
-    /// The base sequence of a mirror's copy of this batch with a key. `value` stands for the epoch of the source.
-    fn mirrored_sequence(&self, value: i32) -> i32 {
-        let has_hash = !self.has_mirrored_key() || self.base_sequence >= HAS_HASH;
-        match !value {
-            low @ ..=0xffff if has_hash => HAS_HASH | self.base_sequence & HASH_BITS | low,
-            low @ ..HAS_HASH => low,
-            _ => !UNKNOWN_EPOCH,
-        }
     }
 }
 
@@ -82,11 +54,7 @@ pub fn as_mirrored(header: &BatchHeader, batch: &[u8], source_epoch: i32) -> (Ba
     let known = FIRST_EPOCH.checked_sub(source_epoch).filter(|_| source_epoch >= 0);
     let value = known.unwrap_or(UNKNOWN_EPOCH);
     let (producer_id, producer_epoch, base_sequence) = match header.has_key_session() {
-        true => (
-            header.producer_id,
-            header.producer_epoch | MIRRORED_KEY,
-            header.mirrored_sequence(value),
-        ),
+        true => (header.producer_id, header.producer_epoch | MIRRORED_KEY, !value),
         false => (-1, -1, value),
     };
     let mut header = BatchHeader {
@@ -138,37 +106,4 @@ pub fn batch_from_offset(
         header.map_err(|_| RecordsError::Malformed { index: 0, what: "offset delta" })?,
         bytes.into(),
     ))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::BatchBuilder;
-
-    #[test]
-    fn a_copy_with_a_key_keeps_the_epoch_of_its_source_and_a_hash_if_there_is_room() {
-        let mut builder = BatchBuilder::new();
-        builder.push_delta(0, b"ada", b"paid");
-        let batch = builder.finish_for(HASHED_PRODUCER_ID_MIN + 7, 3, 0x2bcd_1234).unwrap();
-        let header = BatchHeader::parse(&batch).unwrap();
-        let other = BatchHeader { base_sequence: 0x2bcc_1234, ..header };
-        for (epoch, is_known, has_hash) in [
-            (-1, false, true),
-            (0, true, true),
-            (0xfffd, true, true),
-            (0xfffe, true, false),
-            (HAS_HASH - 3, true, false),
-            (HAS_HASH - 2, false, false),
-        ] {
-            let (copy, bytes) = as_mirrored(&header, &batch, epoch);
-            assert_eq!(BatchHeader::verify(&bytes).unwrap(), copy);
-            assert_eq!(copy.source_epoch(), is_known.then_some(LeaderEpoch(epoch as u32)));
-            let (second, _) = as_mirrored(&copy, &bytes, 5);
-            assert_eq!(second.source_epoch(), Some(LeaderEpoch(5)));
-            for sequence in [copy.base_sequence, second.base_sequence] {
-                assert_eq!(header.has_hash_of(sequence), has_hash.then_some(true), "{epoch}");
-                assert_eq!(other.has_hash_of(sequence), has_hash.then_some(false), "{epoch}");
-            }
-        }
-    }
 }

@@ -5,6 +5,7 @@ mod scripted_broker;
 
 mod batches;
 mod following;
+mod key_order;
 mod keys;
 mod moving;
 mod refusals;

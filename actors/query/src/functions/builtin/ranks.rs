@@ -18,20 +18,22 @@ const USAGE: &str = "only the views of the schema latest use this function";
 pub(super) const ALL: &[Builtin] =
     &[RANK_IN_PARTITION, RANK_IN_LOG, RANKED_PARTITION, RANKED_OFFSET];
 
-/// Takes the offset, whether the record has a value, its timestamp, and its Scarab id or 0.
+/// Takes the offset, whether the record has a value, its timestamp, its Scarab id or 0, and the end of the log's mirroring.
 pub(crate) const RANK_IN_PARTITION: Builtin = Builtin {
     name: "rank_in_partition",
     usage: USAGE,
     nulls: NullResult::OnlyForNull,
-    types: |given| fixed(given, &[Int64, Boolean, Int64, UInt64], RANK),
+    types: |given| fixed(given, &[Int64, Boolean, Int64, UInt64, Int64], RANK),
     compute: |arguments| {
-        let [offsets, times] = [0, 2].map(|at| arguments[at].as_primitive::<Int64Type>());
+        let [offsets, times, copied_until] =
+            [0, 2, 4].map(|at| arguments[at].as_primitive::<Int64Type>());
         let has_value = arguments[1].as_boolean();
         let ids = arguments[3].as_primitive::<UInt64Type>();
         let ranks: Decimal256Array = each_row(arguments, |row| {
             let place = i128::from(offsets.value(row)) << 1 | i128::from(has_value.value(row));
             let id = (ids.value(row) != 0).then(|| ScarabId(ids.value(row)));
-            Ok(Some(i256::from_parts(append_order(id, times.value(row)).cast_unsigned(), place)))
+            let order = append_order(id, times.value(row), copied_until.value(row));
+            Ok(Some(i256::from_parts(order.cast_unsigned(), place)))
         })?;
         Ok(Arc::new(ranks.with_data_type(RANK)))
     },

@@ -71,6 +71,17 @@ impl Administration {
         })
     }
 
+    /// Raises the level to `level`, unless a node prevents it. Returns whether the cluster has that level.
+    ///
+    /// # Errors
+    /// No Obelisk has raised it.
+    pub async fn prefer_level(&self, level: FeatureLevel) -> Result<bool, ApiError> {
+        match self.require_level(level, "this feature").await {
+            Err(error) if error.code == ErrorCode::NotSupported => Ok(false),
+            raised => raised.map(|()| true),
+        }
+    }
+
     async fn raise_level(&self, level: FeatureLevel) -> Result<(), ApiError> {
         let command = DirectoryCommand::RaiseLevel { level };
         // An Obelisk of an earlier release could not even decode the request.

@@ -244,6 +244,27 @@ fn a_mirrored_key_and_the_revision_of_format_12_are_read() {
     });
 }
 
+/// The second record has the earlier timestamp.
+#[test]
+fn a_promoted_log_of_format_12_keeps_its_order_and_the_key_of_the_last_release() {
+    simulate(|| {
+        step_wall_clock(1_799_570_300_000 - now_ms());
+        let folder = tempfile::tempdir().unwrap();
+        let node = start_fixture("format-12-promoted", folder.path());
+        let client = ProgramClient(node.plan.http());
+        client.wait_for_rows("SELECT text(_value) FROM latest.rides", &json!([["appended"]]));
+        let (record, key) = (
+            json!({ "key": "ada", "partition": 0, "value": "copied" }),
+            ("Idempotency-Key", "ride-1"),
+        );
+        let repeat =
+            http::post_with_header(client.0, "/v1/logs/rides/records", &record, key).unwrap();
+        assert!(repeat.status == 200 && !repeat.body.contains("error"), "{}", repeat.body);
+        assert_eq!(client.sql("SELECT count(*) FROM rides"), json!([[2]]));
+        assert_eq!(client.sql("SELECT count(*) FROM own"), json!([[1]]));
+    });
+}
+
 fn assert_keeps_first_ride(start: fn(&Path) -> ServerProcess) {
     let folder = tempfile::tempdir().unwrap();
     let node = start(folder.path());

@@ -97,7 +97,7 @@ fn compact(cluster: &Cluster) {
 }
 
 #[test]
-fn a_repeat_of_compacted_records_brings_no_old_value_back() {
+fn a_repeat_of_compacted_records_is_refused_and_brings_no_old_value_back() {
     simulate(|| {
         for source_compacts in [true, false] {
             let old = Cluster::plan().start();
@@ -106,7 +106,7 @@ fn a_repeat_of_compacted_records_brings_no_old_value_back() {
                 ("segment.ms", "1000"),
                 ("min.cleanable.dirty.ratio", "0"),
             ]);
-            let stored = send(&old, NODE, "order-1", &lines(1, "paid"));
+            send(&old, NODE, "order-1", &lines(1, "paid"));
             if source_compacts {
                 compact(&old);
             }
@@ -117,10 +117,29 @@ fn a_repeat_of_compacted_records_brings_no_old_value_back() {
             new.mirror("promote");
             compact(&new);
             new.kill(&new.log("orders").leader());
-            let repeat = |value| send(&new, &new.running()[0], "order-1", &lines(1, value));
-            assert_eq!(repeat("paid"), stored);
-            assert_has(repeat("another")["error"]["message"].text(), "used for other records");
+            for value in ["paid", "another"] {
+                let refused = send(&new, &new.running()[0], "order-1", &lines(1, value));
+                assert_eq!(refused["error"]["code"], "sequence-duplicate", "{refused}");
+            }
             assert_eq!(new.run(&["get", "orders", "ada"]).trim(), "sent");
+        }
+    });
+}
+
+#[test]
+fn an_upgraded_standby_keeps_the_keys_of_a_source_of_each_level() {
+    simulate(|| {
+        for level in [7, 8] {
+            let old = Cluster::plan().set("feature_level_max", level).start();
+            old.run(&["log", "create", "orders", "--partitions=2"]);
+            let new = Mirror::start_at_level_7(bootstrap(&old));
+            new.upgrade();
+            let stored = send(&old, NODE, "order-1", &lines(2, "paid"));
+            new.mirror("status --wait");
+            new.mirror("promote");
+            let repeated = send(&new, NODE, "order-1", &lines(2, "paid"));
+            assert_eq!(repeated["partitions"], stored["partitions"], "{repeated}");
+            assert_eq!(new.sql("SELECT count(*) FROM orders"), ["2"]);
         }
     });
 }

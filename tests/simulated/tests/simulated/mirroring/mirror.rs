@@ -42,6 +42,21 @@ impl Mirror {
         mirror
     }
 
+    /// One node with a current mirror, which supports only feature level 7.
+    pub fn start_at_level_7(source: SocketAddr) -> Mirror {
+        let new = Mirror::start_as(Cluster::plan().set("feature_level_max", 7), source);
+        new.mirror("create");
+        new.mirror("status --wait");
+        new
+    }
+
+    /// Lets that node support level 8. The cluster keeps its level.
+    pub fn upgrade(&self) {
+        self.set("feature_level_max", 8);
+        self.restart();
+        assert_eq!(self.get("/v1/status")["feature_level"], 7);
+    }
+
     /// `source` has the addresses, and may go on with further lines of the file.
     pub fn set_source(&self, source: impl Display) {
         std::fs::write(&self.source_file, format!("bootstrap.servers={source}\n")).unwrap();

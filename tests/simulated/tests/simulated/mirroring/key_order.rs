@@ -1,0 +1,107 @@
+//! A key is in several partitions of a log that a mirror has filled.
+
+use super::mirror::{Mirror, bootstrap};
+use pyralog_simulated::{Bucket, Cluster, SECOND, TIERED, advance, now_ms, simulate};
+use serde_json::json;
+
+const COPIED: &str = "latest timestamp";
+
+fn write(cluster: &Cluster, log: &str, partition: u32, value: &str, ahead_ms: i64) {
+    let timestamp = now_ms() + ahead_ms;
+    let record =
+        json!({ "key": "ada", "value": value, "partition": partition, "timestamp": timestamp });
+    cluster.post(&format!("/v1/logs/{log}/records"), record);
+}
+
+#[track_caller]
+fn assert_newest(cluster: &Cluster, log: &str, value: &str) {
+    assert_eq!(cluster.run(&["get", log, "ada"]).trim(), value);
+    assert_eq!(cluster.sql(&format!("SELECT text(_value) FROM latest.{log}")), [value]);
+}
+
+fn source() -> Cluster {
+    let old = Cluster::plan().start();
+    old.run(&["log", "create", "orders", "--partitions=3"]);
+    write(&old, "orders", 0, COPIED, 600_000);
+    old
+}
+
+/// The last copied record is not the newest one.
+fn copy_older_record(old: &Cluster, new: &Mirror) {
+    write(old, "orders", 1, "copied last", -60_000);
+    new.wait_for_end("orders/1", 1);
+}
+
+#[track_caller]
+fn assert_appends_are_newer(new: &Cluster, log: &str) {
+    assert_newest(new, log, COPIED);
+    for (partition, value, ahead_ms) in [(2, "first", -120_000), (1, "second", -180_000)] {
+        write(new, log, partition, value, ahead_ms);
+        advance(SECOND);
+        assert_newest(new, log, value);
+    }
+}
+
+#[test]
+fn an_append_after_the_promotion_is_newer_than_each_copied_record() {
+    simulate(|| {
+        let old = source();
+        let new = Mirror::start_at_level_7(bootstrap(&old));
+        new.upgrade();
+        copy_older_record(&old, &new);
+        new.mirror("promote");
+        assert_newest(&new, "orders", COPIED);
+        new.mirror("delete");
+        new.log("orders").alter(&[("retention.ms", "86400000")]);
+        new.restart();
+        assert_appends_are_newer(&new, "orders");
+    });
+}
+
+/// After a quick restart, the ids of a node begin ahead of the time.
+#[test]
+fn a_promotion_just_after_a_restart_keeps_the_order_of_copied_records() {
+    simulate(|| {
+        let old = source();
+        let new = Mirror::start(bootstrap(&old));
+        new.mirror("create");
+        new.wait_for_end("orders/0", 1);
+        new.kill("pyramid-1");
+        new.start_all();
+        copy_older_record(&old, &new);
+        new.mirror("promote --accept-data-loss");
+        assert_appends_are_newer(&new, "orders");
+    });
+}
+
+#[test]
+fn a_log_that_was_promoted_before_the_upgrade_keeps_its_order() {
+    simulate(|| {
+        let old = source();
+        let new = Mirror::start_at_level_7(bootstrap(&old));
+        copy_older_record(&old, &new);
+        new.mirror("promote");
+        new.mirror("delete");
+        new.run(&["log", "create", "own", "--partitions=2"]);
+        write(&new, "own", 0, "earlier", 0);
+        new.upgrade();
+        assert_newest(&new, "orders", COPIED);
+        write(&new, "own", 1, "later", -60_000);
+        assert_newest(&new, "own", "later");
+    });
+}
+
+#[test]
+fn an_append_to_the_restored_log_of_a_standby_is_newer_than_each_copied_record() {
+    simulate(|| {
+        let old = source();
+        let new = Mirror::start_as(Cluster::plan().bucket(&Bucket::start()), bootstrap(&old));
+        let settings = TIERED.iter().map(|(key, value)| format!(" --set={key}={value}"));
+        new.mirror(&format!("create{}", String::from_iter(settings)));
+        new.mirror("status --wait");
+        copy_older_record(&old, &new);
+        new.run(&["backup", "now"]);
+        new.run(&["log", "restore", "orders", "--as=again"]);
+        assert_appends_are_newer(&new, "again");
+    });
+}
