@@ -1,7 +1,9 @@
 //! Changes of logs that are being served, and the protection of internal logs.
 
 use super::{TestNode, batch, eventually, machine};
-use pyralog_model::{ApiError, ErrorCode, LogName, LogSettings, Offset, PartitionId, Schema};
+use pyralog_model::{
+    ApiError, ErrorCode, LogMark, LogName, LogSettings, Offset, PartitionId, Schema,
+};
 use pyralog_shen::CreateLog;
 
 fn code(error: ApiError) -> ErrorCode {
@@ -89,11 +91,9 @@ async fn changed_settings_apply_at_once_and_after_a_restart() {
     assert!(segments(&node) < 2, "a segment of a gigabyte is not full");
     let small = set("segment.bytes", Some("65536"));
     node.shen.admin().alter_settings(id.log, small.clone(), true).await.unwrap();
-    assert_eq!(
-        node.shen.view().log("grown").unwrap().settings,
-        LogSettings::default(),
-        "only checked"
-    );
+    let mut defaults = LogSettings::default();
+    defaults.set_mark(LogMark::Original, true);
+    assert_eq!(node.shen.view().log("grown").unwrap().settings, defaults, "only checked");
     let altered = node.shen.admin().alter_settings(id.log, small, false).await.unwrap();
     assert_eq!(altered.segment_bytes, 65_536);
     append_all(&node, id, 16 << 10, 60).await;
@@ -104,7 +104,6 @@ async fn changed_settings_apply_at_once_and_after_a_restart() {
     append_all(&node, id, 16 << 10, 60).await;
     eventually("and after a start", || segments(&node) > before + 3).await;
     let back = node.shen.admin().alter_settings(id.log, set("segment.bytes", None), false).await;
-    let mut defaults = LogSettings::default();
     defaults.set_next_revision(&altered);
     assert_eq!(back.unwrap(), defaults);
     let wrong = node.shen.admin().alter_settings(id.log, set("segmnt.bytes", None), false).await;
