@@ -7,6 +7,9 @@ use pyralog_model::LogicalTime;
 use pyralog_pharaoh::DirectoryHub;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+/// A Pyramid whose clock is slewed gains less than this between two comparisons, and slows down by itself.
+const PYRAMID_AHEAD_MS_MAX: u64 = 250;
+
 /// Clones are the same clock.
 #[derive(Debug, Clone)]
 pub(crate) struct ObeliskClock {
@@ -40,6 +43,14 @@ impl ObeliskClock {
     /// From now on the clock shows at least `floor`.
     pub(crate) fn raise_to(&self, floor: LogicalTime) {
         self.lock().raise_to(floor.unix_ms(), self.clock.monotonic());
+    }
+
+    /// Returns the time, after following that of a Pyramid that is far ahead. Such a Pyramid has the time of an earlier leader.
+    pub(crate) fn compare(&self, pyramid: LogicalTime) -> LogicalTime {
+        if pyramid > self.now().plus_ms(PYRAMID_AHEAD_MS_MAX) {
+            self.raise_to(pyramid);
+        }
+        self.now()
     }
 
     fn lock(&self) -> MutexGuard<'_, MonotonicWallClock> {

@@ -148,12 +148,9 @@ impl ObeliskShared {
                 self.group.confirm_leadership().await?;
                 Ok(ObeliskResponse::Index(self.directory()?.last_index()))
             }
-            ObeliskRequest::CompareTime { time, agreed_term } => {
-                if agreed_term != Some(self.group.raft_state().term) && self.group.is_leader() {
-                    self.clock.raise_to(time);
-                }
-                let term = self.group.confirm_leadership().await?;
-                Ok(ObeliskResponse::Time { time: self.clock.now(), term })
+            ObeliskRequest::CompareTime(time) => {
+                self.group.confirm_leadership().await?;
+                Ok(ObeliskResponse::Time(self.clock.compare(time)))
             }
             ObeliskRequest::ListLeases { after } => self.list_leases(after.as_ref()).await,
             ObeliskRequest::ListObelisks => {

@@ -230,6 +230,11 @@ impl LaneHandle {
         self.active().as_ref().map(|lane| lane.time(now))
     }
 
+    /// That time in milliseconds since 1970, or this node's until an Obelisk has told it.
+    pub fn time_ms(&self) -> i64 {
+        self.time().map_or_else(|| self.0.clock.wall().0, |time| time.unix_ms().cast_signed())
+    }
+
     /// How long new ids can be out of order with those of other Pyramids, after a start or a step of the time.
     pub fn lead(&self) -> Option<Duration> {
         let (active, now) = (self.active(), self.0.clock.monotonic());
@@ -388,6 +393,12 @@ impl LaneHandle {
         let mut active = self.active_mut();
         if active.as_mut().is_some_and(|lane| lane.clock.follow(time, self.0.clock.monotonic())) {
             self.request_time();
+        }
+    }
+
+    fn slow_down(&self, own: LogicalTime, leader: LogicalTime) {
+        if let Some(lane) = self.active_mut().as_mut() {
+            lane.clock.slow_down(own, leader, self.0.clock.monotonic());
         }
     }
 

@@ -217,13 +217,8 @@ pub enum ObeliskRequest {
     },
     /// The last index of the directory, from a leader that a majority has confirmed. All nodes must support feature level 8.
     ConfirmIndex,
-    /// The leader's time. All nodes must support feature level 8.
-    CompareTime {
-        /// The caller's time. The leader follows it if it is later, unless `agreed_term` is the leader's term.
-        time: LogicalTime,
-        /// The term of the last leader that has followed the caller.
-        agreed_term: Option<u64>,
-    },
+    /// The leader's time. The leader first follows the caller's time, if that is far ahead. All nodes must support feature level 8.
+    CompareTime(LogicalTime),
 }
 
 /// The start of a node.
@@ -323,12 +318,7 @@ pub enum ObeliskResponse {
     /// To `ConfirmIndex`.
     Index(u64),
     /// To `CompareTime`.
-    Time {
-        /// The leader's time.
-        time: LogicalTime,
-        /// The leader's Raft term.
-        term: u64,
-    },
+    Time(LogicalTime),
 }
 
 /// A lease that is held.

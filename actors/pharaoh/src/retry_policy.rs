@@ -56,7 +56,7 @@ impl RetryPolicy {
             | ObeliskRequest::ListLeases { .. }
             | ObeliskRequest::GetCounterBounds { .. }
             | ObeliskRequest::ConfirmIndex
-            | ObeliskRequest::CompareTime { .. }
+            | ObeliskRequest::CompareTime(_)
             | ObeliskRequest::ListObelisks
             | ObeliskRequest::AddObelisk { .. }
             | ObeliskRequest::RemoveObelisk { .. } => RetryPolicy::Leader,
@@ -109,7 +109,7 @@ pub(crate) fn may_leave_doubt(request: &ObeliskRequest) -> bool {
         ObeliskRequest::LeaseLane { .. }
         | ObeliskRequest::ReleaseLane { .. }
         | ObeliskRequest::ConfirmIndex
-        | ObeliskRequest::CompareTime { .. } => false,
+        | ObeliskRequest::CompareTime(_) => false,
         ObeliskRequest::WithDirectoryVersion { request, .. } => may_leave_doubt(request),
         _ => true,
     }

@@ -106,7 +106,7 @@ fn requests() -> Vec<(ObeliskRequest, &'static str)> {
         (ObeliskRequest::NewTransactionIds { count: 2, above: 3 }, "011d0203"),
         (ObeliskRequest::ListLeases { after: Some(lease()) }, "011e010178"),
         (ObeliskRequest::ConfirmIndex, "011f"),
-        (ObeliskRequest::CompareTime { time: LogicalTime(5), agreed_term: Some(2) }, "0120050102"),
+        (ObeliskRequest::CompareTime(LogicalTime(5)), "012005"),
     ]
 }
 
@@ -173,7 +173,7 @@ fn responses() -> Vec<(ObeliskResult, &'static str)> {
         (Ok(ObeliskResponse::Lease(lease_view.clone())), "01001301780506"),
         (Ok(ObeliskResponse::Leases(vec![lease_view])), "0100170101780506"),
         (Ok(ObeliskResponse::Index(5)), "01001805"),
-        (Ok(ObeliskResponse::Time { time: LogicalTime(5), term: 2 }), "0100190502"),
+        (Ok(ObeliskResponse::Time(LogicalTime(5))), "01001905"),
         (Ok(ObeliskResponse::LeaseReleased), "010014"),
         (Ok(ObeliskResponse::Obelisks(vec![obelisk])), "010015010162010103683a31010102"),
         (Err(ApiError::new(ErrorCode::LogNotFound, "x")), "0101000178"),

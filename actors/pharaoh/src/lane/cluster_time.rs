@@ -1,10 +1,8 @@
 //! The time of the cluster at a Pyramid. The ids of different Pyramids sort by it, so all must agree on it.
 //!
-//! A Pyramid knows only lower limits of the time of the Obelisks, and follows the latest one. It asks their leader every
-//! second. The directory has a limit too, from the last grant of a lane or from a restore.
-//!
-//! A new leader can be behind the last one, and a Pyramid that starts can have issued later ids. So the leader follows
-//! the first requests of each Pyramid. It ignores the later ones, so that a fast clock does not move the time of all.
+//! A Pyramid asks the leader of the Obelisks every second. It follows a later time at once, and also the time in the
+//! directory, from the last grant of a lane or from a restore. If it is slightly ahead, it slows down. If it is far
+//! ahead, the leader follows it.
 
 use crate::pharaoh::Pharaoh;
 use crate::protocol::{ObeliskRequest, ObeliskResponse};
@@ -15,43 +13,23 @@ use pyralog_model::LogicalTime;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Delays of messages explain a difference of up to this many milliseconds. A larger one is a step.
-const STEP_MS_MIN: u64 = 10;
+/// Delays of messages explain a difference of up to this. A larger one is a step.
+pub(super) const USUAL_DIFFERENCE: Duration = Duration::from_millis(10);
 /// Within this time, the time of one Pyramid reaches a new leader of the Obelisks, and from there all other Pyramids.
 const SETTLING_TIME: Duration = Duration::from_secs(3);
-/// The time runs slower than the monotonic clock by one part in this many. A fast clock would otherwise get further
-/// and further ahead, because the time never goes back.
-const SLOWER_BY: u32 = 10_000;
 /// The pause between two comparisons.
 const COMPARISON_PAUSE: Duration = Duration::from_secs(1);
 /// A request that waits for longer tells an outdated time.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
-/// A leader follows this many requests of a Pyramid, because some may be late.
-const FOLLOWED_REQUESTS: u32 = 10;
-
-/// Counts the answers of the present leader of the Obelisks. Pure.
-#[derive(Debug, Default)]
-struct LeaderAnswers {
-    term: u64,
-    count: u32,
-}
-
-impl LeaderAnswers {
-    fn add(&mut self, term: u64) {
-        let earlier = if term == self.term { self.count } else { 0 };
-        *self = LeaderAnswers { term, count: earlier.saturating_add(1) };
-    }
-
-    fn agreed_term(&self) -> Option<u64> {
-        (self.count >= FOLLOWED_REQUESTS).then_some(self.term)
-    }
-}
 
 /// A clock that never goes back. Pure.
 #[derive(Debug)]
 pub(super) struct ClusterTime {
-    /// The best lower limit, and when it was learned.
-    known: (LogicalTime, MonotonicTime),
+    /// The time at `since`.
+    base: LogicalTime,
+    since: MonotonicTime,
+    /// The clock runs at half speed until it has lost this much.
+    excess: Duration,
     /// Until then, other Pyramids may have another time.
     settled_at: MonotonicTime,
 }
@@ -59,33 +37,56 @@ pub(super) struct ClusterTime {
 impl ClusterTime {
     /// `time` may be behind that of the other Pyramids, if it comes from a new leader.
     pub(super) fn new(time: LogicalTime, at: MonotonicTime) -> ClusterTime {
-        ClusterTime { known: (time, at), settled_at: at + SETTLING_TIME }
+        ClusterTime {
+            base: time,
+            since: at,
+            excess: Duration::ZERO,
+            settled_at: at + SETTLING_TIME,
+        }
     }
 
     pub(super) fn at(&self, now: MonotonicTime) -> LogicalTime {
-        let passed = now.since(self.known.1);
-        let passed_ms = (passed - passed / SLOWER_BY).as_millis();
-        self.known.0.plus_ms(u64::try_from(passed_ms).unwrap_or(u64::MAX))
+        let passed = now.since(self.since);
+        let passed_ms = (passed - self.excess.min(passed / 2)).as_millis();
+        self.base.plus_ms(u64::try_from(passed_ms).unwrap_or(u64::MAX))
     }
 
     /// Learns that `time` is reached. True if that is a step.
     pub(super) fn follow(&mut self, time: LogicalTime, now: MonotonicTime) -> bool {
-        let step_ms = time.unix_ms().saturating_sub(self.at(now).unix_ms());
-        if step_ms > 0 {
-            self.known = (time, now);
+        let behind = difference(time, self.at(now));
+        if !behind.is_zero() {
+            (self.base, self.since, self.excess) = (time, now, Duration::ZERO);
         }
-        let is_step = step_ms > STEP_MS_MIN;
-        if is_step {
-            let settling = Duration::from_millis(step_ms).min(SETTLING_TIME);
-            self.settled_at = self.settled_at.max(now + settling);
+        self.note_difference(behind, now)
+    }
+
+    /// Learns that this clock has shown `own` before the leader's has shown `leader`.
+    pub(super) fn slow_down(&mut self, own: LogicalTime, leader: LogicalTime, now: MonotonicTime) {
+        let ahead = difference(own, leader);
+        if !ahead.is_zero() {
+            (self.base, self.since, self.excess) = (self.at(now), now, ahead);
         }
-        is_step
+        self.note_difference(ahead * 2, now);
     }
 
     /// How long other Pyramids may still have another time.
     pub(super) fn until_settled(&self, now: MonotonicTime) -> Duration {
         self.settled_at.since(now)
     }
+
+    /// True if the difference is a step.
+    fn note_difference(&mut self, difference: Duration, now: MonotonicTime) -> bool {
+        let is_step = difference > USUAL_DIFFERENCE;
+        if is_step {
+            self.settled_at = self.settled_at.max(now + difference.min(SETTLING_TIME));
+        }
+        is_step
+    }
+}
+
+/// Zero if `later` is earlier.
+fn difference(later: LogicalTime, earlier: LogicalTime) -> Duration {
+    Duration::from_millis(later.unix_ms().saturating_sub(earlier.unix_ms()))
 }
 
 /// The task that keeps the time of the lane close to that of the Obelisks.
@@ -110,19 +111,18 @@ async fn follow_directory(pharaoh: &Pharaoh) {
 
 /// Compares the time with the leader of the Obelisks. A single Pyramid has nobody to agree with.
 async fn compare_with_obelisks(pharaoh: &Pharaoh) {
-    let (lane, mut answers) = (pharaoh.lane(), LeaderAnswers::default());
+    let lane = pharaoh.lane();
     loop {
         sleep(COMPARISON_PAUSE).await;
         let directory = pharaoh.hub().directory();
         let is_needed = directory.supported_level() >= FeatureLevel::COMPARED_TIMES
             && directory.pyramids().nth(1).is_some();
-        let Some(time) = lane.time().filter(|_| is_needed) else { continue };
-        let request = ObeliskRequest::CompareTime { time, agreed_term: answers.agreed_term() };
-        if let Ok(ObeliskResponse::Time { time, term }) =
-            pharaoh.call_or_relay(request, COMPARISON_TIMEOUT).await
+        if let Some(own) = lane.time().filter(|_| is_needed)
+            && let Ok(ObeliskResponse::Time(leader)) =
+                pharaoh.call_or_relay(ObeliskRequest::CompareTime(own), COMPARISON_TIMEOUT).await
         {
-            lane.follow(time);
-            answers.add(term);
+            lane.slow_down(own, leader);
+            lane.follow(leader);
         }
     }
 }
@@ -132,44 +132,39 @@ mod tests {
     use super::*;
 
     const START: MonotonicTime = MonotonicTime(0);
-    const START_MS: u64 = 1_800_000_000_000;
 
     fn time(passed_ms: u64) -> LogicalTime {
-        LogicalTime::from_unix_ms(START_MS + passed_ms)
+        LogicalTime::from_unix_ms(1_800_000_000_000 + passed_ms)
     }
 
     #[test]
-    fn a_fast_clock_does_not_get_ahead_of_the_obelisks() {
-        let mut clock = ClusterTime::new(time(0), START);
-        for passed_ms in (0..86_400_000).step_by(5_000) {
-            // The monotonic clock gains 80 parts in a million.
-            let now = START + Duration::from_micros(passed_ms * 1_000_080 / 1_000);
-            assert!(!clock.follow(time(passed_ms), now));
-            assert_eq!(clock.at(now), time(passed_ms));
-        }
-    }
-
-    #[test]
-    fn each_leader_follows_only_the_first_requests() {
-        let mut answers = LeaderAnswers::default();
-        for term in [1, 2] {
-            for count in 1..20 {
-                answers.add(term);
-                assert_eq!(answers.agreed_term(), (count >= 10).then_some(term));
+    fn a_fast_clock_returns_to_the_time_of_the_leader_and_never_goes_back() {
+        let (mut clock, mut last) = (ClusterTime::new(time(0), START), time(0));
+        for passed_ms in 0..60_000 {
+            // NTP slews the monotonic clock by a twelfth, for half a minute.
+            let now = START + Duration::from_millis(passed_ms + passed_ms.min(30_000) / 12);
+            if passed_ms % 1_000 == 0 {
+                clock.slow_down(clock.at(now), time(passed_ms), now);
+                clock.follow(time(passed_ms), now);
             }
+            assert!((last..time(passed_ms + 100)).contains(&clock.at(now)), "{passed_ms}");
+            last = clock.at(now);
         }
+        assert_eq!(last, time(59_999));
     }
 
     #[test]
-    fn the_others_get_time_to_learn_of_a_step() {
-        let now = START + Duration::from_secs(10);
-        for (step_ms, settling_ms) in [(10, 0), (300, 300), (60_000, 3_000)] {
+    fn a_step_takes_time_to_settle() {
+        let (now, own) = (START + Duration::from_secs(10), time(10_000));
+        for (leader_ms, settling_ms) in [(10_010, 0), (10_300, 300), (70_000, 3_000), (9_900, 200)]
+        {
             let mut clock = ClusterTime::new(time(0), START);
-            let later = clock.at(now).plus_ms(step_ms);
-            assert_eq!(clock.follow(later, now), settling_ms > 0);
-            assert!(!clock.follow(time(0), now));
-            assert_eq!(clock.at(now), later);
-            assert_eq!(clock.until_settled(now), Duration::from_millis(settling_ms));
+            clock.slow_down(own, time(leader_ms), now);
+            clock.follow(time(leader_ms), now);
+            assert_eq!(clock.at(now), time(leader_ms).max(own));
+            let settling = Duration::from_millis(settling_ms);
+            assert_eq!(clock.until_settled(now), settling);
+            assert_eq!(clock.at(now + settling), time(leader_ms + settling_ms));
         }
     }
 }

@@ -2,6 +2,7 @@
 //! ahead of it. They never fall back to an Obelisk. It issues ids from a lane of its own, and these
 //! might be smaller than the ones that this node has issued already.
 
+use super::cluster_time::USUAL_DIFFERENCE;
 use super::{IDS_AHEAD_MS, LaneHandle};
 use pyralog_env::MonotonicTime;
 use pyralog_model::{ApiError, ErrorCode, LogicalTime, ScarabId};
@@ -12,8 +13,6 @@ use std::time::Duration;
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);
 /// The interval between attempts without a notification.
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
-/// The times of two Pyramids differ by less than this.
-const USUAL_DIFFERENCE: Duration = Duration::from_millis(10);
 
 impl LaneHandle {
     /// From now on this node takes ids only from its own lane.
@@ -65,11 +64,10 @@ impl LaneHandle {
         }
     }
 
-    /// Waits until the time is past all ids that the Pyramids have given to records with keys, and returns it in
-    /// milliseconds since 1970. Without a lane, the wall clock stands in.
+    /// Waits until the time is past all ids that the Pyramids have given to records with keys, and returns it.
     pub async fn time_after_ids_ms(&self) -> i64 {
         tokio::time::sleep(self.lead().unwrap_or_default() + USUAL_DIFFERENCE).await;
-        self.time().map_or_else(|| self.0.clock.wall().0, |time| time.unix_ms().cast_signed())
+        self.time_ms()
     }
 
     /// How far `after` is ahead of the last time that may be issued now, in milliseconds.

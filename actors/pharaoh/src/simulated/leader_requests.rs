@@ -63,9 +63,7 @@ impl SimObelisk {
             ObeliskRequest::ConfirmIndex => {
                 Ok(ObeliskResponse::Index(self.state().cluster.directory.last_index()))
             }
-            ObeliskRequest::CompareTime { .. } => {
-                Ok(ObeliskResponse::Time { time: self.now(), term: 1 })
-            }
+            ObeliskRequest::CompareTime(_) => Ok(ObeliskResponse::Time(self.now())),
             ObeliskRequest::ListObelisks => Ok(ObeliskResponse::Obelisks(self.obelisks())),
             ObeliskRequest::AddObelisk { name } => {
                 let number = self.obelisk_named(&name)?;

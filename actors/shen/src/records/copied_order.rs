@@ -3,6 +3,7 @@
 use super::Records;
 use crate::view::LogMetadata;
 use futures::stream::{self, StreamExt, TryStreamExt};
+use pyralog_directory::FeatureLevel;
 use pyralog_model::{ApiError, LogMark, LogNumber, Offset, PartitionId};
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -23,13 +24,18 @@ impl UnmarkedLogs {
 
 impl Records {
     /// A mirror has made the appends before this time, as `append_order` needs it. If the time of a promotion was
-    /// not stored, all appends count as copied.
+    /// not stored, all appends count as copied. They also do while several Pyramids do not compare their times.
     ///
     /// # Errors
     /// The log is from before feature level 8, and the first batch of a partition cannot be read.
     pub async fn copied_until_ms(&self, log: &LogMetadata) -> Result<i64, ApiError> {
-        if log.is_from_mirror {
-            let is_open = self.view.directory().check_not_mirrored(&log.name).is_ok();
+        let directory = self.view.directory();
+        if directory.supported_level() < FeatureLevel::COMPARED_TIMES
+            && directory.pyramids().nth(1).is_some()
+        {
+            return Ok(i64::MAX);
+        } else if log.is_from_mirror {
+            let is_open = directory.check_not_mirrored(&log.name).is_ok();
             return Ok(log.settings.promoted_ms().filter(|_| is_open).unwrap_or(i64::MAX));
         }
         let is_unknown =

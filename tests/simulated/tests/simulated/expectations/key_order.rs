@@ -115,3 +115,22 @@ fn the_cluster_follows_a_leader_that_returns_with_later_ids() {
         assert_last_append_wins(&log);
     });
 }
+
+#[test]
+fn timestamps_decide_while_the_leaders_do_not_compare_their_times() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).set("feature_level_max", 7).start();
+        let log = spread_log(&cluster);
+        advance(60 * SECOND);
+        step_wall_clock(-40_000);
+        restart(&cluster, OBELISK);
+        restart(&cluster, "pyramid-2");
+        for partition in [0, 1, 2, 0, 2, 1, 0] {
+            advance(5 * MILLISECOND);
+            let value = now_ms().to_string();
+            let record = json!({ "key": "tea", "value": value, "partition": partition });
+            cluster.request_retrying("POST", "/v1/logs/prices/records", record).ok();
+            assert_eq!(log.value("tea"), Some(value), "partition {partition}");
+        }
+    });
+}

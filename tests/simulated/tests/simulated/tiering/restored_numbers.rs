@@ -78,6 +78,25 @@ fn time_does_not_go_back_in_a_restored_cluster() {
     });
 }
 
+#[test]
+fn a_log_with_later_ids_than_the_cluster_is_not_restored_yet() {
+    simulate(|| {
+        step_wall_clock(60_000);
+        let old = with_bucket().start();
+        append_over_http(&old.log("events").create_with(&[], json!({ "partitions": 2 })), "old");
+        back_up(&old);
+        let plan = replace(&old);
+        step_wall_clock(-60_000);
+
+        let (new, restore) = (plan.start(), ["log", "restore", "events", "--from", old.id()]);
+        let refusal = new.refused(&restore);
+        assert!(refusal.contains("s ahead of this cluster's time"), "{refusal}");
+        advance(60 * SECOND);
+        new.run(&restore);
+        assert_eq!(new.sql("SELECT _value FROM events"), ["old"]);
+    });
+}
+
 #[track_caller]
 fn assert_asks_about_the_copy(cluster: &Cluster, node: &str) {
     let logged_bytes = cluster.log_of(node).len();
