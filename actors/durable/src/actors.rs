@@ -334,7 +334,7 @@ impl DurableNode {
 
     /// The cluster's time in milliseconds since 1970, or this node's until an Obelisk has told it.
     pub(crate) fn cluster_time_ms(&self) -> i64 {
-        self.pharaoh.lane().time_ms()
+        self.pharaoh.lane().time().map_or_else(|| self.clock.wall().0, |time| time.unix_ms() as i64)
     }
 
     /// True if the log of this partition existed and was deleted. A log that this node does not
