@@ -1,6 +1,7 @@
 //! Fills the partitions that the directory lists as being restored on this node.
 //!
 //! 1. `requests` adds the logs to the directory, for a cluster as `listing` decides. Before that, `choice` or `log_choice` fixes the restore point.
+//!    `later_ids` checks the time of another cluster.
 //! 2. `source` chooses the records. The store copies their objects, and the new partition gets its first
 //!    manifest. From then on the source is not needed, and a restart finds the same records.
 //! 3. `fill` appends the records from the end of the replica on. A tiered log gets only empty batches.
@@ -12,6 +13,7 @@ mod at_point;
 mod choice;
 mod fill;
 mod group_offsets;
+mod later_ids;
 mod listing;
 mod log_choice;
 mod queues;

@@ -153,13 +153,7 @@ impl Backups {
         log: &LogEntry,
         catalog: &BackupCatalog,
     ) -> Result<Vec<UploadedRange>, ApiError> {
-        let folder = &self.tier.bucket.cluster(source.cluster);
-        let load = |id| async move {
-            let number_min = catalog.manifests.get(&id).copied().unwrap_or(0);
-            folder.partition(id).manifest(number_min).await.map(|it| UploadedRange::from(&it))
-        };
-        let loads = stream::iter(log.partition_ids()).map(load).buffered(CONCURRENT_READS).boxed();
-        let ranges: Vec<_> = loads.collect().await;
+        let ranges = self.read_manifests(source, log, catalog, |it| UploadedRange::from(it)).await;
         let has_transactions = ranges.iter().flatten().any(|it| it.transactions_end.0 > 0);
         match ranges.into_iter().collect::<Result<_, _>>() {
             Err(error) if error.code == ErrorCode::StorageCorrupt && !has_transactions => {
@@ -167,5 +161,26 @@ impl Backups {
             }
             ranges => ranges,
         }
+    }
+
+    /// What `read` takes from the manifest of each partition.
+    pub(super) async fn read_manifests<T: Send>(
+        &self,
+        source: RestoreSource,
+        log: &LogEntry,
+        catalog: &BackupCatalog,
+        read: fn(&TierManifest) -> T,
+    ) -> Vec<Result<T, ApiError>> {
+        let folder = &self.tier.bucket.cluster(source.cluster);
+        let load = |id| async move {
+            let number_min = catalog.manifests.get(&id).copied().unwrap_or(0);
+            folder.partition(id).manifest(number_min).await.map(|it| read(&it))
+        };
+        stream::iter(log.partition_ids())
+            .map(load)
+            .buffered(CONCURRENT_READS)
+            .boxed()
+            .collect()
+            .await
     }
 }

@@ -102,7 +102,7 @@ impl Backups {
         }
         let mut warnings = Vec::from_iter(check_is_backed_up(entry, &catalog)?);
         if !directory.continues_cluster(cluster) {
-            self.check_ids_are_past(entry, &catalog)?;
+            self.wait_until_ids_are_past(source, entry, &catalog).await?;
             if new_name.as_str() == SCHEMAS_LOG && !accepts_other_schemas {
                 self.shen.view().check_no_retired_schema_ids().await?;
             } else if name.as_str() != SCHEMAS_LOG && new_name.as_str() != SCHEMAS_LOG {
@@ -167,19 +167,6 @@ impl Backups {
         }
         self.shen.admin().add_restored_log(entry, source).await?;
         Ok(BegunLogRestore { point, warning: (!warnings.is_empty()).then(|| warnings.join(". ")) })
-    }
-
-    /// Later ids of another cluster would hide new records of their keys in other partitions.
-    fn check_ids_are_past(&self, log: &LogEntry, catalog: &BackupCatalog) -> Result<(), ApiError> {
-        let ahead_s = catalog.cluster_time_ms.saturating_sub(self.pharaoh.lane().time_ms()) / 1_000;
-        if ahead_s <= 0 || log.partitions == 1 {
-            return Ok(());
-        }
-        let message = format!(
-            "the backup is {ahead_s} s ahead of this cluster's time, so its records would count as newer than \
-             later appends; correct the clocks of the Obelisks, wait that long, or run `pyralog restore` in a new cluster"
-        );
-        Err(ApiError::new(ErrorCode::ClockAhead, message))
     }
 
     /// A restore with a point has the time of that point, not the requested one.
@@ -260,9 +247,7 @@ impl Backups {
         let point = self.choose(source, target).await?;
         let logs = point.as_ref().map_or(&catalog.logs, |point| &point.logs);
         if self.directory().supported_level() < FeatureLevel::LONG_COMMANDS
-            && logs
-                .iter()
-                .any(|log| log.settings.has_sources_or_marks() || needs_long_command(source, log))
+            && logs.iter().any(|log| log.settings.need_level_8() || needs_long_command(source, log))
         {
             self.shen.admin().require_level(FeatureLevel::LONG_COMMANDS, "this backup").await?;
         }

@@ -83,8 +83,12 @@ fn a_log_with_later_ids_than_the_cluster_is_not_restored_yet() {
     simulate(|| {
         step_wall_clock(60_000);
         let old = with_bucket().start();
-        append_over_http(&old.log("events").create_with(&[], json!({ "partitions": 2 })), "old");
+        let log = old.log("events").create_with(&[], json!({ "partitions": 2 }));
         back_up(&old);
+        // The catalog stays as it is, so its time is not ahead.
+        advance(100 * SECOND);
+        append_over_http(&log, "old");
+        log.wait_uploaded();
         let plan = replace(&old);
         step_wall_clock(-60_000);
 
