@@ -92,6 +92,7 @@ fn status_of_code(code: ErrorCode) -> StatusCode {
         | ErrorCode::SequenceDuplicate
         | ErrorCode::ProducerFenced
         | ErrorCode::KeyIndexOff
+        | ErrorCode::KeyOrderUnknown
         | ErrorCode::LeaseHeld
         | ErrorCode::LeaseLost
         | ErrorCode::TierUnsupported

@@ -184,6 +184,7 @@ pub(crate) fn kafka_error(code: ErrorCode) -> i16 {
         | ErrorCode::SourceActive
         | ErrorCode::KeyNotFound
         | ErrorCode::KeyIndexOff
+        | ErrorCode::KeyOrderUnknown
         | ErrorCode::LeaseLost
         | ErrorCode::LeaseNameInvalid
         | ErrorCode::Internal => UNKNOWN_SERVER_ERROR,

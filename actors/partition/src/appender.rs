@@ -63,6 +63,8 @@ const PAUSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest wait until the ids of this node exceed those of the previous leader. If its clock was
 /// further ahead, records get no ids meanwhile.
 const ID_WAIT_MAX: Duration = Duration::from_secs(1);
+/// Ids that are less far ahead of the time do not delay an acknowledgement.
+const IDS_AHEAD_IGNORED: Duration = Duration::from_millis(3);
 
 /// Appends to one partition, while this node has the only copy or leads the copies.
 #[derive(Debug)]
@@ -373,9 +375,9 @@ impl PartitionAppender {
                 ids.await;
                 continue;
             }
-            if let Some(lead) = self.lead_of_ids(&batches) {
+            if let Some(wait) = self.time_until_ordered(&batches) {
                 drop(slot);
-                tokio::time::sleep(lead).await;
+                tokio::time::sleep(wait).await;
                 continue;
             }
             self.check_open()?;
@@ -395,7 +397,8 @@ impl PartitionAppender {
             match attempt {
                 AppendAttempt::Queued(response, end) => {
                     let pending =
-                        PendingAppend::queued(response, end, (log_start, durability), admitted);
+                        PendingAppend::queued(response, end, (log_start, durability), admitted)
+                            .delayed(self.time_until_last_id());
                     return Ok(pending.with_copies(self.committed.as_ref()));
                 }
                 AppendAttempt::AlreadyStored(appended) => {
@@ -609,12 +612,27 @@ impl PartitionAppender {
     }
 
     /// How long these batches must wait, so that their ids do not hide a later record of their keys.
-    fn lead_of_ids(&self, batches: &[(BatchHeader, Bytes)]) -> Option<Duration> {
-        let lead = self.ids().filter(|_| self.ids_order_keys.load(Ordering::Relaxed))?.lead()?;
+    fn time_until_ordered(&self, batches: &[(BatchHeader, Bytes)]) -> Option<Duration> {
+        let wait = self.ids_that_order_keys()?.until_ordered()?;
         let has_keys = |(header, batch): &(BatchHeader, Bytes)| {
             !header.is_control() && may_have_keys(header, batch)
         };
-        batches.iter().any(has_keys).then_some(lead)
+        batches.iter().any(has_keys).then_some(wait)
+    }
+
+    /// After many claims, ids run ahead of the time. Until it has reached those of the last append, a later append at
+    /// another Pyramid would get smaller ones. Appends that have not waited for `until_ordered` have no keys.
+    fn time_until_last_id(&self) -> Option<Duration> {
+        let ids = self.ids_that_order_keys()?;
+        let now_ms = u64::try_from(ids.time()?.0).ok()?;
+        let ahead =
+            Duration::from_millis(self.state().last_id?.time().unix_ms().checked_sub(now_ms)?);
+        ((IDS_AHEAD_IGNORED..=2 * ID_WAIT_MAX).contains(&ahead) && ids.until_ordered().is_none())
+            .then_some(ahead)
+    }
+
+    fn ids_that_order_keys(&self) -> Option<&Arc<dyn ScarabIdSource>> {
+        self.ids().filter(|_| self.ids_order_keys.load(Ordering::Relaxed))
     }
 
     fn ids(&self) -> Option<&Arc<dyn ScarabIdSource>> {

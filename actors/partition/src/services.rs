@@ -27,7 +27,7 @@ pub trait ScarabIdSource: Send + Sync {
     }
 
     /// How long new ids can be out of order with those of other nodes, after a start or a step of that time.
-    fn lead(&self) -> Option<Duration> {
+    fn until_ordered(&self) -> Option<Duration> {
         None
     }
 }

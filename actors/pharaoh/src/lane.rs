@@ -236,7 +236,7 @@ impl LaneHandle {
     }
 
     /// How long new ids can be out of order with those of other Pyramids, after a start or a step of the time.
-    pub fn lead(&self) -> Option<Duration> {
+    pub fn until_ordered(&self) -> Option<Duration> {
         let (active, now) = (self.active(), self.0.clock.monotonic());
         let lane = active.as_ref()?;
         let lead = lane.floor.0.saturating_sub(lane.time(now).0);

@@ -78,6 +78,7 @@ impl From<ApiError> for SqlError {
             ErrorCode::QueryFailed
             | ErrorCode::SchemaNotFound
             | ErrorCode::RecordCorrupt
+            | ErrorCode::KeyOrderUnknown
             | ErrorCode::ProgramFault => DATA_EXCEPTION,
             ErrorCode::Overloaded => "53000",
             ErrorCode::Unauthenticated => "28P01",

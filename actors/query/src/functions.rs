@@ -31,7 +31,7 @@ mod time_zones;
 pub(crate) mod value_checks;
 
 use arithmetic::SignedDifference;
-pub(crate) use collecting::sorts_its_values;
+pub(crate) use collecting::{array_agg, sorts_its_values};
 use datafusion::arrow::array::{ArrayRef, AsArray};
 use datafusion::arrow::compute::and_kleene;
 use datafusion::arrow::datatypes::DataType;

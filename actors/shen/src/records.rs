@@ -2,8 +2,8 @@
 //!
 //! - `validation`, `record_keys`, `appends`: the way of a batch into a partition. `mirrored`: that of a mirror's batch.
 //! - `reads`, `find_key`: reads of batches and of keys. `following` waits for new records.
-//! - `copied_order`: which records a mirror has copied, so that their ids do not sort them.
 //! - `cold`, `cold_keys`: the same for records that are only in the bucket.
+//! - `key_order`: what decides between the records of a key in different partitions.
 //! - `follower`: reads from a replica that does not lead.
 //! - `reader`: turns batches into the records that a reader may see. `gaps`: finds offsets without records.
 //! - `transactions`: markers and open transactions. `hidden`: those that a query must not see.
@@ -18,13 +18,13 @@ mod announcements;
 mod appends;
 mod cold;
 mod cold_keys;
-mod copied_order;
 mod failover;
 mod find_key;
 mod follower;
 mod following;
 mod gaps;
 mod hidden;
+mod key_order;
 mod leadership;
 mod mirrored;
 mod pins;
@@ -39,12 +39,12 @@ mod validation;
 pub use all_nodes::StartedRead;
 pub(crate) use announcements::explained;
 pub use appends::ValidatedAppend;
-pub(crate) use copied_order::UnmarkedLogs;
 pub(crate) use failover::after_queueing;
 pub use find_key::FindKey;
 pub use follower::Follower;
 pub use gaps::GAP_OFFSETS_MIN;
 pub use hidden::HiddenBatches;
+pub(crate) use key_order::UnmarkedLogs;
 pub use leadership::Leadership;
 pub use pins::ReaderPins;
 pub use reader::{ReaderBatch, RecordReader, VisibleRecord};

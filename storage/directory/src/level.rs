@@ -122,7 +122,7 @@ impl FeatureLevel {
 
     /// The level that a log with these settings needs.
     pub fn of_settings(settings: &LogSettings) -> FeatureLevel {
-        if settings.has_sources_or_marks() {
+        if settings.need_level_8() {
             FeatureLevel::LOG_SOURCES
         } else if settings.has_schema_setting() {
             FeatureLevel::SCHEMAS
@@ -164,8 +164,8 @@ impl DirectoryCommand {
     pub fn required_level(&self) -> FeatureLevel {
         match self {
             _ if self.is_long() => FeatureLevel::LONG_COMMANDS,
-            _ if self.settings().is_some_and(LogSettings::has_sources_or_marks) => FeatureLevel::LOG_SOURCES,
-            DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_sources_or_marks() => FeatureLevel::LOG_SOURCES,
+            _ if self.settings().is_some_and(LogSettings::need_level_8) => FeatureLevel::LOG_SOURCES,
+            DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.need_level_8() => FeatureLevel::LOG_SOURCES,
             _ if self.settings().is_some_and(LogSettings::has_schema_setting) => FeatureLevel::SCHEMAS,
             DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. }) if entry.settings.has_schema_setting() => FeatureLevel::SCHEMAS,
             _ if self.settings().is_some_and(LogSettings::has_iceberg_setting) => FeatureLevel::ICEBERG,

@@ -138,6 +138,7 @@ error_codes! {
     LogOfRegistry, "log-of-registry", GiveUp, "Only the schema registry may change the log `_schemas`.";
     GroupExists, "group-exists", GiveUp, "A group of another type, or with other settings, has this name.";
     LockLost, "lock-lost", GiveUp, "The worker has no lock on the record any more. Another worker may get the record.";
+    KeyOrderUnknown, "key-order-unknown", GiveUp, "Several partitions have a key, and it is unknown which record is the newest; see pyralog.keys.order.";
 }
 
 impl fmt::Display for ErrorCode {

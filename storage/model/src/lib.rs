@@ -9,6 +9,7 @@ mod coordination;
 mod durability;
 mod finding;
 mod identity;
+mod key_order;
 mod log_name;
 mod log_settings;
 mod malformed;
@@ -40,6 +41,7 @@ pub use finding::{Corruption, Finding, Severity};
 pub use identity::{
     BootNumber, ClusterId, LogNumber, NodeName, NodeNumber, PartitionId, PartitionNumber, StoreId,
 };
+pub use key_order::{IdHistory, KEY_ORDER, KeyOrder, KeyVersion, SIMULTANEOUS_MS, UnknownOrder};
 pub use log_name::{ACTORS_LOG, AUDIT_LOG, LogName, LogNameError};
 pub use log_settings::{
     CleanupPolicy, CleanupSettings, LOG_BATCH_BYTES_MAX, LogMark, LogSettings,
@@ -56,7 +58,7 @@ pub use records::{
     batch_max_timestamp, decode_raw_records, decode_records, find_record, may_have_keys,
     rewrite_batch, validate_records, with_append_time, with_session,
 };
-pub use scarab::{Lane, LogicalTime, SCARAB_EPOCH_MS, ScarabId, append_order};
+pub use scarab::{Lane, LogicalTime, SCARAB_EPOCH_MS, ScarabId};
 pub use schema::{COLUMNS_MAX, ColumnKind, Schema, SchemaColumn, SchemaError};
 pub use transaction::{
     IdBlocks, Isolation, MARKER_BYTES, ProducerEpoch, TransactionId, TransactionMarker,

@@ -4,11 +4,13 @@
 //! accepted but have no effect. `first_level` has what feature level 1 can store.
 //! `tiering` has the settings of logs whose old records are only in the bucket, and `schemas` those of the registry.
 //! `sources` names the logs that a log has records of, and `marks` has other facts about its past.
+//! `key_order` has the setting for keys in several partitions.
 
 mod cleanup;
 mod encoding;
 mod first_level;
 mod ignored;
+mod key_order;
 mod marks;
 mod schemas;
 mod sources;
@@ -238,6 +240,7 @@ impl LogSettings {
             .or_else(|| schemas::validate(key, value))
             .or_else(|| sources::validate(key, value))
             .or_else(|| marks::validate(key, value))
+            .or_else(|| key_order::validate(key, value))
             .or_else(|| ignored::validate(key, value))
         {
             Some(Ok(())) => Ok(()),

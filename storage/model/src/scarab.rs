@@ -123,17 +123,6 @@ impl ScarabId {
     }
 }
 
-/// Sorts the records of different partitions by the time of their appends. The timestamp stands in for a missing id.
-/// It also sorts the records that a mirror has copied before `copied_until_ms`, which precede all later appends.
-pub fn append_order(id: Option<ScarabId>, timestamp_ms: i64, copied_until_ms: i64) -> i128 {
-    let unix_ms = match id {
-        Some(id) if id.time().unix_ms().cast_signed() >= copied_until_ms => return id.0.into(),
-        Some(_) => timestamp_ms.min(copied_until_ms - 1),
-        None => timestamp_ms,
-    };
-    (i128::from(unix_ms) - i128::from(SCARAB_EPOCH_MS)) << (SEQUENCE_BITS + LANE_BITS)
-}
-
 impl fmt::Display for ScarabId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)

@@ -36,8 +36,8 @@ impl ScarabIdSource for LaneIdSource {
         Some(WallMillis(i64::try_from(unix_ms).unwrap_or(i64::MAX)))
     }
 
-    fn lead(&self) -> Option<Duration> {
-        self.0.lead()
+    fn until_ordered(&self) -> Option<Duration> {
+        self.0.until_ordered()
     }
 }
 

@@ -65,6 +65,8 @@ class Events:
 
     def create(self, cluster: Cluster, settings: dict[str, str]) -> Log:
         self.producer, self.acknowledged = idempotent_producer(cluster.bootstrap()), 0
+        # Each key is in all partitions, which get their records at the same time.
+        settings = {"pyralog.keys.order": "timestamp", **settings}
         return Log(cluster, "events").create(
             settings, partitions=len(self.partitions), schema=SCHEMA
         )

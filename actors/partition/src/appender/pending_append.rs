@@ -12,7 +12,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::task::JoinHandle;
-use tokio::time::{Timeout, sleep, timeout};
+use tokio::time::{Sleep, Timeout, sleep, timeout};
 
 /// How long an append waits for a copy that is missing.
 const COPIES_TIMEOUT: Duration = Duration::from_secs(30);
@@ -43,6 +43,8 @@ pub struct PendingAppend {
     /// The end of the records that all copies have. `None` if there is only one copy.
     committed: Option<Arc<HighWatermark>>,
     waits_for_copies: bool,
+    /// The response does not come before this timer ends.
+    delay: Option<Pin<Box<Sleep>>>,
     /// Counts the bytes as in flight until the append is decided.
     _admitted: OwnedSemaphorePermit,
 }
@@ -149,6 +151,11 @@ impl PendingAppend {
         PendingAppend { committed: committed.cloned(), ..self }
     }
 
+    /// Holds the response back for this time.
+    pub(super) fn delayed(self, delay: Option<Duration>) -> PendingAppend {
+        PendingAppend { delay: delay.map(|it| Box::pin(sleep(it))), ..self }
+    }
+
     /// Only waits until the records are durable on the node that takes the writes.
     pub fn without_copies(self) -> PendingAppend {
         PendingAppend { waits_for_copies: false, ..self }
@@ -184,6 +191,7 @@ impl PendingAppend {
             append_time: None,
             committed: None,
             waits_for_copies: true,
+            delay: None,
             _admitted: admitted,
         }
     }
@@ -205,6 +213,9 @@ impl Future for PendingAppend {
     type Output = Result<AppendResponse, ApiError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        if let Some(delay) = &mut self.delay {
+            ready!(delay.as_mut().poll(context));
+        }
         loop {
             let PendingAppend { state, committed, waits_for_copies, .. } = &mut *self;
             let appended = match state {

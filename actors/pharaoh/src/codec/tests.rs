@@ -216,7 +216,7 @@ fn the_numbers_of_error_codes_do_not_change() {
     assert_eq!(number(ErrorCode::SchemaNotFound), 71);
     assert_eq!(number(ErrorCode::SourceActive), 79);
     assert_eq!(number(ErrorCode::LogOfRegistry), 82);
-    assert_eq!(usize::from(number(ErrorCode::LockLost)), ErrorCode::ALL.len() - 1);
+    assert_eq!(usize::from(number(ErrorCode::KeyOrderUnknown)), ErrorCode::ALL.len() - 1);
 }
 
 #[test]

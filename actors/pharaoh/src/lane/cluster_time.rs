@@ -9,12 +9,14 @@ use crate::protocol::{ObeliskRequest, ObeliskResponse};
 use pyralog_behaviour::ChildSpec;
 use pyralog_directory::FeatureLevel;
 use pyralog_env::MonotonicTime;
-use pyralog_model::LogicalTime;
+use pyralog_model::{LogicalTime, SIMULTANEOUS_MS};
 use std::time::Duration;
 use tokio::time::sleep;
 
 /// Delays of messages explain a difference of up to this. A larger one is a step.
 pub(super) const USUAL_DIFFERENCE: Duration = Duration::from_millis(10);
+// The rest is for rounding, and for ids that are slightly ahead of the time.
+const _: () = assert!(USUAL_DIFFERENCE.as_millis() + 5 <= SIMULTANEOUS_MS as u128);
 /// Within this time, the time of one Pyramid reaches a new leader of the Obelisks, and from there all other Pyramids.
 const SETTLING_TIME: Duration = Duration::from_secs(3);
 /// The pause between two comparisons.

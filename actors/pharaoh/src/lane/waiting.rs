@@ -66,7 +66,7 @@ impl LaneHandle {
 
     /// Waits until the time is past all ids that the Pyramids have given to records with keys, and returns it.
     pub async fn time_after_ids_ms(&self) -> i64 {
-        tokio::time::sleep(self.lead().unwrap_or_default() + USUAL_DIFFERENCE).await;
+        tokio::time::sleep(self.until_ordered().unwrap_or_default() + USUAL_DIFFERENCE).await;
         self.time_ms()
     }
 

@@ -27,7 +27,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tokio::sync::mpsc;
 
 /// Raise this when the messages of tasks change, or the results of a scan or a function.
-const TASK_VERSION: u32 = 6;
+const TASK_VERSION: u32 = 7;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct RemoteQueryId(NodeNumber, u64);

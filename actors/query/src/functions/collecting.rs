@@ -20,7 +20,12 @@ use std::sync::Arc;
 const DECODED_ROWS_MAX: usize = 8_192;
 
 pub(super) fn all() -> [AggregateUDF; 2] {
-    [array_agg_udaf(), string_agg_udaf()].map(|inner| CollectingAggregate(inner).into())
+    [array_agg(), CollectingAggregate(string_agg_udaf()).into()]
+}
+
+/// Other nodes run only this function of that name.
+pub(crate) fn array_agg() -> AggregateUDF {
+    CollectingAggregate(array_agg_udaf()).into()
 }
 
 pub(crate) fn sorts_its_values(function: &AggregateUDF) -> bool {

@@ -244,7 +244,7 @@ impl Administration {
         let log = directory.log_by_number(number).ok_or_else(|| no_log(number))?;
         let mut settings = log.settings.clone();
         update(log, &mut settings)?;
-        if settings != log.settings && (self.stores_marks() || settings.has_sources_or_marks()) {
+        if settings != log.settings && (self.stores_marks() || settings.need_level_8()) {
             settings.set_next_revision(&log.settings);
         }
         Ok((&log.settings, settings))

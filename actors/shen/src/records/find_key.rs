@@ -7,8 +7,9 @@ use crate::view::LogMetadata;
 use bytes::Bytes;
 use futures::FutureExt;
 use pyralog_env::MonotonicTime;
-use pyralog_model::{ApiError, ErrorCode, Offset, PartitionId, append_order};
+use pyralog_model::{ApiError, ErrorCode, KeyOrder, KeyVersion, Offset, PartitionId, UnknownOrder};
 use pyralog_partition::{FoundRecord, KeyLookup, has_key_index};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 /// No further record is returned once the values have this many bytes.
@@ -38,12 +39,12 @@ impl FindKey {
 }
 
 impl Records {
-    /// The committed records with a key, newest first: by offset within a partition, by the time of
-    /// the append between partitions. A record without a value marks the key as deleted.
+    /// The committed records with a key, newest first: by offset within a partition, by the log's
+    /// [`KeyOrder`] between partitions. A record without a value marks the key as deleted.
     ///
     /// # Errors
     /// `key-index-off` if the log has no key index; `timeout` if a range is not indexed yet and
-    /// cannot be scanned in time; `partition-not-found`.
+    /// cannot be scanned in time; `partition-not-found`; `key-order-unknown`.
     pub async fn find_key(
         &self,
         log: &LogMetadata,
@@ -64,10 +65,17 @@ impl Records {
                 found
             }
         };
-        self.merge(log, find, found).await
+        let mut versions = Versions::of(found);
+        let order = match versions.0.len() {
+            0 | 1 => KeyOrder::Id,
+            _ => self.key_order(log).boxed().await?,
+        };
+        let newest = versions.take_newest(find.records_max, order);
+        newest.map_err(|unknown| unknown.error(log.name.as_str(), &find.key))
     }
 
-    /// Like `find_key`, in partitions of this node.
+    /// Like `find_key`, in partitions of this node. Only the caller can check the order of the appends, because another
+    /// node may have a newer record. For that check, the next record of each partition follows the result.
     pub(crate) async fn find_key_here(
         &self,
         log: &LogMetadata,
@@ -102,19 +110,14 @@ impl Records {
             if is_empty && find.before.is_none() && searched.iter().any(is_compacted) {
                 continue;
             }
-            return self.merge(log, find, found).await;
+            let (mut versions, order) = (Versions::of(found), self.unchecked_key_order(log));
+            let newest = versions.take_newest(find.records_max, order.unwrap_or(KeyOrder::Id));
+            let mut newest = newest.expect("these orders are always known");
+            if order.is_none() {
+                newest.extend(versions.0.values_mut().filter_map(VecDeque::pop_front));
+            }
+            return Ok(newest);
         }
-    }
-
-    async fn merge(
-        &self,
-        log: &LogMetadata,
-        find: &FindKey,
-        found: Vec<Vec<FoundRecord>>,
-    ) -> Result<Vec<FoundRecord>, ApiError> {
-        let is_spread = found.iter().filter(|records| !records.is_empty()).count() > 1;
-        let copied_until_ms = if is_spread { self.copied_until_ms(log).boxed().await? } else { 0 };
-        Ok(merge_newest_first(found, find.records_max, copied_until_ms))
     }
 
     /// One lookup for each partition, up to the end of its committed records.
@@ -156,30 +159,45 @@ fn no_index(log: &LogMetadata) -> ApiError {
     ApiError::new(ErrorCode::KeyIndexOff, message)
 }
 
-/// Merges the records of several partitions or nodes. Those of each are sorted newest first, and
-/// stay in this order. Each list may have been cut at one of the limits, so that the merged one ends
-/// there, too: otherwise it would lack the next records of that list.
-fn merge_newest_first(
-    found: Vec<Vec<FoundRecord>>,
-    records_max: usize,
-    copied_until_ms: i64,
-) -> Vec<FoundRecord> {
-    let mut partitions: Vec<_> =
-        found.into_iter().map(|found| found.into_iter().peekable()).collect();
-    let (mut merged, mut value_bytes) = (Vec::new(), 0);
-    while merged.len() < records_max && value_bytes < VALUES_BYTES_MAX {
-        let time = |found: &FoundRecord| {
-            (append_order(found.scarab_id, found.record.timestamp, copied_until_ms), found.offset)
-        };
-        let heads = partitions.iter_mut().enumerate();
-        let times = heads.filter_map(|(at, records)| Some((time(records.peek()?), at)));
-        let Some((_, newest)) = times.max() else { break };
-        let found = partitions[newest].next();
-        let value = found.as_ref().and_then(|found| found.record.value.as_ref());
-        value_bytes += value.map_or(0, Bytes::len);
-        merged.extend(found);
+/// The records of a key in each partition that has it, newest first.
+struct Versions(BTreeMap<u32, VecDeque<FoundRecord>>);
+
+impl Versions {
+    fn of(found: Vec<Vec<FoundRecord>>) -> Versions {
+        let mut partitions = BTreeMap::<_, VecDeque<_>>::new();
+        for found in found.into_iter().flatten() {
+            partitions.entry(found.partition.partition.0).or_default().push_back(found);
+        }
+        Versions(partitions)
     }
-    merged
+
+    /// Each list may have been cut at one of the limits, so the result ends there too. Otherwise it would lack the
+    /// next records of that list.
+    fn take_newest(
+        &mut self,
+        records_max: usize,
+        order: KeyOrder,
+    ) -> Result<Vec<FoundRecord>, UnknownOrder> {
+        let (mut merged, mut value_bytes) = (Vec::new(), 0);
+        while merged.len() < records_max && value_bytes < VALUES_BYTES_MAX {
+            let heads = self.0.values().filter_map(VecDeque::front).map(key_version);
+            let newest = order.newest(heads)?.and_then(|it| self.0.get_mut(&it.partition));
+            let Some(found) = newest.and_then(VecDeque::pop_front) else { break };
+            value_bytes += found.record.value.as_ref().map_or(0, Bytes::len);
+            merged.push(found);
+        }
+        Ok(merged)
+    }
+}
+
+fn key_version(found: &FoundRecord) -> KeyVersion {
+    KeyVersion {
+        partition: found.partition.partition.0,
+        offset: found.offset,
+        id: found.scarab_id,
+        timestamp_ms: found.record.timestamp,
+        is_tombstone: found.record.value.is_none(),
+    }
 }
 
 #[cfg(test)]
@@ -209,13 +227,15 @@ mod tests {
         let places = |merged: &[FoundRecord]| -> Vec<(u32, u64)> {
             merged.iter().map(|found| (found.partition.partition.0, found.offset.0)).collect()
         };
-        let merged = merge_newest_first(partitions.clone(), 10, 0);
+        let merge =
+            |found, count| Versions::of(found).take_newest(count, KeyOrder::Timestamp).unwrap();
+        let merged = merge(partitions.clone(), 10);
         assert_eq!(places(&merged), [(2, 4), (0, 9), (0, 3), (2, 2)]);
-        assert_eq!(places(&merge_newest_first(partitions.clone(), 1, 0)), [(2, 4)]);
+        assert_eq!(places(&merge(partitions.clone(), 1)), [(2, 4)]);
         // The list of partition 2 was cut after its first record, which is too long for more.
         let mut long = found(2, 4, 60);
         long.record.value = Some(vec![0; VALUES_BYTES_MAX].into());
-        let cut = merge_newest_first(vec![partitions[0].clone(), vec![long]], 10, 0);
+        let cut = merge(vec![partitions[0].clone(), vec![long]], 10);
         assert_eq!(places(&cut), [(2, 4)]);
     }
 }

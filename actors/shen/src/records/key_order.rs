@@ -1,10 +1,10 @@
-//! A mirror copies each partition at its own pace. So the ids of copied records do not sort those of different partitions.
+//! Finds the [`KeyOrder`] of a log from its settings and its past.
 
 use super::Records;
 use crate::view::LogMetadata;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use pyralog_directory::FeatureLevel;
-use pyralog_model::{ApiError, LogMark, LogNumber, Offset, PartitionId};
+use pyralog_model::{ApiError, IdHistory, KeyOrder, LogMark, LogNumber, Offset, PartitionId};
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -23,24 +23,37 @@ impl UnmarkedLogs {
 }
 
 impl Records {
-    /// A mirror has made the appends before this time, as `append_order` needs it. If the time of a promotion was
-    /// not stored, all appends count as copied. They also do while several Pyramids do not compare their times.
+    /// What decides between the records of a key in different partitions.
     ///
     /// # Errors
     /// The log is from before feature level 8, and the first batch of a partition cannot be read.
-    pub async fn copied_until_ms(&self, log: &LogMetadata) -> Result<i64, ApiError> {
-        let directory = self.view.directory();
-        if directory.supported_level() < FeatureLevel::COMPARED_TIMES
-            && directory.pyramids().nth(1).is_some()
-        {
-            return Ok(i64::MAX);
-        } else if log.is_from_mirror {
-            let is_open = directory.check_not_mirrored(&log.name).is_ok();
-            return Ok(log.settings.promoted_ms().filter(|_| is_open).unwrap_or(i64::MAX));
+    pub async fn key_order(&self, log: &LogMetadata) -> Result<KeyOrder, ApiError> {
+        if let Some(order) = self.unchecked_key_order(log) {
+            return Ok(order);
         }
-        let is_unknown =
-            log.partitions > 1 && !log.internal && !log.settings.has_mark(LogMark::Original);
-        Ok(if is_unknown && self.has_copied_batches(log).await? { i64::MAX } else { 0 })
+        let is_original = log.settings.has_mark(LogMark::Original);
+        let copied_until_ms = if log.is_from_mirror {
+            let is_open = self.view.directory().check_not_mirrored(&log.name).is_ok();
+            log.settings.promoted_ms().filter(|_| is_open).map_or(u64::MAX, i64::cast_unsigned)
+        } else if !is_original && log.partitions > 1 && self.has_copied_batches(log).await? {
+            u64::MAX
+        } else {
+            0
+        };
+        let may_be_skewed = !is_original && !log.is_from_mirror;
+        Ok(KeyOrder::Append(IdHistory { copied_until_ms, may_be_skewed }))
+    }
+
+    /// `None` for the order of the appends. Nodes below feature level 8 know only that of the timestamps, and do not
+    /// compare their times.
+    pub(super) fn unchecked_key_order(&self, log: &LogMetadata) -> Option<KeyOrder> {
+        if self.view.directory().supported_level() < FeatureLevel::COMPARED_TIMES {
+            Some(KeyOrder::Timestamp)
+        } else if log.internal {
+            Some(KeyOrder::Id)
+        } else {
+            log.settings.chosen_key_order()
+        }
     }
 
     async fn has_copied_batches(&self, log: &LogMetadata) -> Result<bool, ApiError> {

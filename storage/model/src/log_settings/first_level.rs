@@ -1,6 +1,7 @@
 //! The settings that a cluster of feature level 1 can store. Its nodes stop at anything else.
 
 use super::{CleanupPolicy, LogSettings, ignored, timestamps};
+use crate::KEY_ORDER;
 
 /// The greatest `max.message.bytes` at level 1.
 const BATCH_BYTES_MAX: u32 = 16_000_000;
@@ -18,7 +19,9 @@ impl LogSettings {
     pub fn later_feature(&self) -> Option<&'static str> {
         if self.has_sources() {
             Some("a log with the rules of another one")
-        } else if self.has_sources_or_marks() {
+        } else if self.given.contains_key(KEY_ORDER) {
+            Some(KEY_ORDER)
+        } else if self.need_level_8() {
             Some("a log of a cluster with feature level 8")
         } else if self.has_schema_setting() {
             Some("a setting of the schema registry")

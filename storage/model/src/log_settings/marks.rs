@@ -2,6 +2,7 @@
 //! neither see nor set. These need feature level 8.
 
 use super::LogSettings;
+use crate::KEY_ORDER;
 
 /// The names of the marks, separated by commas.
 const MARKS: &str = "pyralog.marks";
@@ -113,7 +114,8 @@ impl LogSettings {
     }
 
     /// True if only feature level 8 can store these settings.
-    pub fn has_sources_or_marks(&self) -> bool {
-        self.has_sources() || KEYS.iter().any(|key| self.given.contains_key(*key))
+    pub fn need_level_8(&self) -> bool {
+        self.has_sources()
+            || KEYS.iter().chain([&KEY_ORDER]).any(|key| self.given.contains_key(*key))
     }
 }

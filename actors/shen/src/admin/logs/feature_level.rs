@@ -180,7 +180,7 @@ fn explain(command: &DirectoryCommand, error: ApiError) -> ApiError {
             "a log with the rules of another one"
         }
         DirectoryCommand::Backup(BackupCommand::RestoreLog { entry, .. })
-            if entry.settings.has_sources_or_marks() =>
+            if entry.settings.need_level_8() =>
         {
             "this backup"
         }

@@ -1,7 +1,7 @@
 //! The log `events`, whose generated records have columns of most types.
 
 use super::create;
-use pyralog_simulated::{Cluster, Log, Settings, now_ms};
+use pyralog_simulated::{Cluster, Log, MILLISECOND, Settings, advance, now_ms};
 use pyralog_tests::batch;
 use pyralog_tests::rng::SeededRng;
 use serde_json::{Value, json};
@@ -24,6 +24,8 @@ pub fn append_events(log: &Log, count: i64) {
     let (partitions, mut random) = (log.partitions().len() as i64, SeededRng::new(1));
     let (mut producer, last_ms) = (log.cluster.producer(), now_ms());
     for partition in 0..partitions {
+        // Each key is in all partitions, and `latest` needs their order.
+        advance(20 * MILLISECOND);
         let mut records = Vec::new();
         for offset in 0..count {
             // Timestamps are out of order, and never equal in two partitions.

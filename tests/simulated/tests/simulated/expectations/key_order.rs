@@ -1,4 +1,4 @@
-//! A key is in several partitions with different leaders, and the clock of the Obelisks changes.
+//! A key is in several partitions with different leaders. Readers get the last append, or an error.
 
 use super::change_link;
 use pyralog_simulated::*;
@@ -20,13 +20,51 @@ fn spread_log(cluster: &Cluster) -> Log {
 #[track_caller]
 fn assert_last_append_wins(log: &Log) {
     for partition in [0, 1, 2, 0, 2, 1, 0] {
-        advance(5 * MILLISECOND);
+        advance(20 * MILLISECOND);
         let passed_ms = elapsed().as_millis() as i64;
         let (value, timestamp) = (passed_ms.to_string(), 1_800_000_000_000 - passed_ms);
         let record =
             json!({ "key": "tea", "value": value, "partition": partition, "timestamp": timestamp });
         log.cluster.request_retrying("POST", "/v1/logs/prices/records", record).ok();
         assert_eq!(log.value("tea"), Some(value), "partition {partition}");
+    }
+}
+
+#[track_caller]
+fn write(log: &Log, partition: usize, value: Option<&str>, ahead_ms: i64) {
+    let timestamp = now_ms() + ahead_ms;
+    let record =
+        json!({ "key": "tea", "value": value, "partition": partition, "timestamp": timestamp });
+    log.cluster.request_retrying("POST", "/v1/logs/prices/records", record).ok();
+}
+
+/// All ways to read the key at all nodes have this result, or fail with this cause.
+#[track_caller]
+fn assert_read(cluster: &Cluster, expected: Result<&str, &str>) {
+    for node in cluster.running() {
+        let server = format!("--server={}", cluster.url(&node));
+        for words in [
+            &["get", &server, "prices", "tea"][..],
+            &["sql", &server, "-o", "csv", "SELECT text(_value) FROM latest.prices"],
+            &[
+                "sql",
+                &server,
+                "-o",
+                "csv",
+                "SELECT text(_value) FROM latest.prices WHERE _key = 'tea'",
+            ],
+        ] {
+            match expected {
+                Ok(value) => {
+                    assert_eq!(cluster.run(words).lines().last(), Some(value), "{words:?}")
+                }
+                Err(cause) => {
+                    let refusal = cluster.refused(words);
+                    let parts = ["key-order-unknown", "\"tea\"", "'prices'", cause];
+                    assert!(parts.iter().all(|part| refusal.contains(part)), "{refusal}");
+                }
+            }
+        }
     }
 }
 
@@ -132,5 +170,102 @@ fn timestamps_decide_while_the_leaders_do_not_compare_their_times() {
             cluster.request_retrying("POST", "/v1/logs/prices/records", record).ok();
             assert_eq!(log.value("tea"), Some(value), "partition {partition}");
         }
+    });
+}
+
+#[test]
+fn simultaneous_appends_at_two_leaders_have_no_order() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        let log = spread_log(&cluster);
+        advance(10 * SECOND);
+        let write_both = |values: [Option<&str>; 2]| {
+            let record = |at: usize| {
+                let timestamp = now_ms() - 1_000 * at as i64;
+                json!({ "key": "tea", "value": values[at], "partition": at, "timestamp": timestamp })
+            };
+            let (path, lines) =
+                ("/v1/logs/prices/records", format!("{}\n{}", record(0), record(1)));
+            let response = cluster.exchange_http("pyramid-1", "POST", path, "", Some(lines));
+            assert_eq!(response.unwrap().status, 200);
+            advance(SECOND);
+        };
+        write_both([Some("one"), Some("other")]);
+        assert_read(&cluster, Err("at the same time"));
+        assert!(cluster.sql("SELECT * FROM latest.prices WHERE _key = 'milk'").is_empty());
+        assert_eq!(cluster.run(&["get", "prices", "tea", "--partition=1"]).trim(), "other");
+
+        log.alter(&[("pyralog.keys.order", "timestamp")]);
+        advance(SECOND);
+        assert_read(&cluster, Ok("one"));
+        log.alter(&[("pyralog.keys.order", "append")]);
+        write(&log, 2, Some("again"), -60_000);
+        advance(SECOND);
+        assert_read(&cluster, Ok("again"));
+
+        write_both([None, None]);
+        assert_eq!(log.value("tea"), None);
+        assert!(cluster.sql("SELECT * FROM latest.prices").is_empty());
+    });
+}
+
+/// The node with the newest record also has the one without an id.
+#[test]
+fn a_record_without_an_id_has_no_order() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(2).start();
+        let log = cluster
+            .log("prices")
+            .create_with(&[], json!({ "partitions": 3, "replication_factor": 1 }));
+        let mut pairs = [(0, 1), (0, 2), (1, 2)].into_iter();
+        let (one, other) = pairs.find(|it| log.leader_of(it.0) == log.leader_of(it.1)).unwrap();
+        write(&log, one, Some("old"), 0);
+        log.alter(&[("scarab.ids", "false")]);
+        advance(SECOND);
+        write(&log, other, Some("new"), -60_000);
+        assert_read(&cluster, Err("no Scarab id"));
+    });
+}
+
+#[test]
+fn ids_that_run_ahead_hide_no_later_append() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        let log = spread_log(&cluster);
+        advance(10 * SECOND);
+        let leader = log.leader_of(0);
+        for _ in 0..3 {
+            cluster.request_at(&leader, "POST", "/v1/ids", json!({ "count": 1_000_000 })).ok();
+        }
+        write(&log, 0, Some("old"), 0);
+        advance(20 * MILLISECOND);
+        write(&log, 1, Some("new"), 0);
+        assert_read(&cluster, Ok("new"));
+    });
+}
+
+#[test]
+fn timestamps_must_confirm_ids_from_before_the_upgrade() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).set("feature_level_max", 7).start();
+        let log = spread_log(&cluster);
+        write(&log, 0, Some("earlier"), 0);
+        advance(SECOND);
+        write(&log, 1, Some("later"), -60_000);
+        assert_read(&cluster, Ok("earlier"));
+        let setting = ["log", "alter", "prices", "--set=pyralog.keys.order=id"];
+        assert!(cluster.refused(&setting).contains("pyralog.keys.order"));
+
+        cluster.set("feature_level_max", 8);
+        cluster.running().iter().for_each(|node| restart(&cluster, node));
+        advance(10 * SECOND);
+        assert_read(&cluster, Err("disagree"));
+        write(&log, 2, Some("confirmed"), 0);
+        assert_read(&cluster, Ok("confirmed"));
+        advance(SECOND);
+        write(&log, 1, Some("last"), -60_000);
+        cluster.run(&setting);
+        advance(SECOND);
+        assert_read(&cluster, Ok("last"));
     });
 }

@@ -5,6 +5,7 @@ use pyralog_simulated::{Bucket, Cluster, SECOND, TIERED, advance, now_ms, simula
 use serde_json::json;
 
 const COPIED: &str = "latest timestamp";
+const BY_TIMESTAMP: (&str, &str) = ("pyralog.keys.order", "timestamp");
 
 fn write(cluster: &Cluster, log: &str, partition: u32, value: &str, ahead_ms: i64) {
     let timestamp = now_ms() + ahead_ms;
@@ -17,6 +18,15 @@ fn write(cluster: &Cluster, log: &str, partition: u32, value: &str, ahead_ms: i6
 fn assert_newest(cluster: &Cluster, log: &str, value: &str) {
     assert_eq!(cluster.run(&["get", log, "ada"]).trim(), value);
     assert_eq!(cluster.sql(&format!("SELECT text(_value) FROM latest.{log}")), [value]);
+}
+
+#[track_caller]
+fn assert_order_is_unknown(cluster: &Cluster, log: &str) {
+    let query = format!("SELECT text(_value) FROM latest.{log}");
+    for words in [&["get", log, "ada"][..], &["get", log, "ada", "--all"], &["sql", &query]] {
+        let refusal = cluster.refused(words);
+        assert!(refusal.contains("a mirror has filled the log"), "{refusal}");
+    }
 }
 
 fn source() -> Cluster {
@@ -34,7 +44,7 @@ fn copy_older_record(old: &Cluster, new: &Mirror) {
 
 #[track_caller]
 fn assert_appends_are_newer(new: &Cluster, log: &str) {
-    assert_newest(new, log, COPIED);
+    assert_order_is_unknown(new, log);
     for (partition, value, ahead_ms) in [(2, "first", -120_000), (1, "second", -180_000)] {
         write(new, log, partition, value, ahead_ms);
         advance(SECOND);
@@ -49,8 +59,9 @@ fn an_append_after_the_promotion_is_newer_than_each_copied_record() {
         let new = Mirror::start_at_level_7(bootstrap(&old));
         new.upgrade();
         copy_older_record(&old, &new);
+        assert_order_is_unknown(&new, "orders");
         new.mirror("promote");
-        assert_newest(&new, "orders", COPIED);
+        assert_order_is_unknown(&new, "orders");
         new.mirror("delete");
         new.log("orders").alter(&[("retention.ms", "86400000")]);
         new.restart();
@@ -75,7 +86,7 @@ fn a_promotion_just_after_a_restart_keeps_the_order_of_copied_records() {
 }
 
 #[test]
-fn a_log_that_was_promoted_before_the_upgrade_keeps_its_order() {
+fn a_log_that_was_promoted_before_the_upgrade_is_known_as_a_copy() {
     simulate(|| {
         let old = source();
         let new = Mirror::start_at_level_7(bootstrap(&old));
@@ -84,9 +95,12 @@ fn a_log_that_was_promoted_before_the_upgrade_keeps_its_order() {
         new.mirror("delete");
         new.run(&["log", "create", "own", "--partitions=2"]);
         write(&new, "own", 0, "earlier", 0);
-        new.upgrade();
         assert_newest(&new, "orders", COPIED);
-        write(&new, "own", 1, "later", -60_000);
+        new.upgrade();
+        assert_order_is_unknown(&new, "orders");
+        new.log("orders").alter(&[BY_TIMESTAMP]);
+        assert_newest(&new, "orders", COPIED);
+        write(&new, "own", 1, "later", 0);
         assert_newest(&new, "own", "later");
     });
 }
@@ -103,5 +117,22 @@ fn an_append_to_the_restored_log_of_a_standby_is_newer_than_each_copied_record()
         new.run(&["backup", "now"]);
         new.run(&["log", "restore", "orders", "--as=again"]);
         assert_appends_are_newer(&new, "again");
+    });
+}
+
+#[test]
+fn a_standby_keeps_the_order_that_was_chosen_for_it() {
+    simulate(|| {
+        let old = source();
+        let new = Mirror::start(bootstrap(&old));
+        new.mirror("create");
+        new.wait_for_end("orders/0", 1);
+        new.log("orders").alter(&[BY_TIMESTAMP]);
+        old.log("orders").alter(&[("retention.ms", "86400000")]);
+        advance(120 * SECOND);
+        copy_older_record(&old, &new);
+        assert_newest(&new, "orders", COPIED);
+        new.mirror("promote");
+        assert_newest(&new, "orders", COPIED);
     });
 }
