@@ -90,6 +90,8 @@ pub enum CallServiceId {
     ObeliskRelay = 48,
     /// The number of a log's partitions, from the leader of its first one: `pyralog_shen`.
     AnnouncedPartitions = 49,
+    /// The keys that have a value in the partitions of a Pyramid: `pyralog_shen`.
+    KeysWithValues = 51,
 }
 
 /// A service that has connections of its own, so that its data does not delay other calls.

@@ -52,5 +52,6 @@ pub use store::{
     CleanupMetrics, CleanupOptions, ClusterTime, ColdKeyRequest, ColdKeySource, CommitSlot,
     DiskSpace, FoundRecord, HighWatermark, KeyIndexMetrics, KeyIndexSettings, KeyLookup,
     KeyLookupError, LatencyBucket, ReaderPool, Store, StoreArguments, StoreGauges, StoreHandle,
-    StoreMessage, StoreMetrics, TurnThread, readers_for, take_commit_turns,
+    StoreMessage, StoreMetrics, TombstoneCheck, TombstoneChecks, TurnThread, readers_for,
+    take_commit_turns,
 };

@@ -333,9 +333,12 @@ fn apply_log_settings(
     store: &StoreHandle,
     directory: &Directory,
 ) {
-    let Some(LogEntry { settings, .. }) = directory.log_by_number(log.id().log) else { return };
+    let Some(LogEntry { settings, partitions, .. }) = directory.log_by_number(log.id().log) else {
+        return;
+    };
     log.set_segment_bytes(settings.segment_bytes);
     log.set_has_deltas(name.has_deltas());
+    log.set_shares_keys(*partitions > 1 && !name.is_internal() && settings.has_key_index());
     if settings.is_tiered() {
         log.set_tiered();
     }

@@ -43,6 +43,7 @@ mod shared_committer;
 mod start_requests;
 mod stop_signal;
 mod synced_committer;
+mod tombstone_checks;
 mod turn_thread;
 mod unsynced_committer;
 mod write_watch;
@@ -60,6 +61,7 @@ pub use reader_threads::ReaderPool;
 pub use retention_time::ClusterTime;
 pub use shared_committer::take_commit_turns;
 pub use start_requests::StartRequest;
+pub use tombstone_checks::{TombstoneCheck, TombstoneChecks};
 pub use turn_thread::TurnThread;
 
 use crate::circles::groups_file;
@@ -294,6 +296,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, OpenError> {
         findings: DamageFindings::default(),
         partitions: Arc::new(RwLock::new(recovered.partitions)),
         start_handlers: StartHandlers::default(),
+        tombstone_checks: TombstoneChecks::new(),
         epoch_floor: recovered.epoch_floor,
         stop: Arc::default(),
         is_alone,
@@ -357,6 +360,7 @@ fn open(arguments: StoreArguments) -> Result<StoreState, OpenError> {
             key_indexes,
             partitions: context.partitions,
             start_handlers: context.start_handlers,
+            tombstone_checks: context.tombstone_checks,
             wal_file_bytes: options.wal_file_bytes,
             damaged: Arc::new(RwLock::new(recovered.damaged)),
             findings: context.findings,

@@ -3,7 +3,7 @@
 //! - `validation`, `record_keys`, `appends`: the way of a batch into a partition. `mirrored`: that of a mirror's batch.
 //! - `reads`, `find_key`: reads of batches and of keys. `following` waits for new records.
 //! - `cold`, `cold_keys`: the same for records that are only in the bucket.
-//! - `key_order`: what decides between the records of a key in different partitions.
+//! - `key_order`: what decides between the records of a key in different partitions. `tombstones`: which ones hide a value in another.
 //! - `follower`: reads from a replica that does not lead.
 //! - `reader`: turns batches into the records that a reader may see. `gaps`: finds offsets without records.
 //! - `transactions`: markers and open transactions. `hidden`: those that a query must not see.
@@ -33,6 +33,7 @@ mod reads;
 mod record_keys;
 mod recovered;
 mod sessions;
+mod tombstones;
 mod transactions;
 mod validation;
 

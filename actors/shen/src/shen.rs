@@ -145,6 +145,7 @@ impl Shen {
         self.offer_hidden_batches();
         self.offer_pins();
         self.offer_sessions();
+        self.offer_keys_with_values();
         self.offer_announcements();
     }
 

@@ -26,6 +26,9 @@
 //! segments are finished first. A replica that lacks the tombstone would keep the deleted record, so
 //! the log saves [`PartitionLog::tombstones_removed_below`] before the removal.
 //!
+//! A tombstone also stays while another partition has a value for its key, which readers would find then. Before a
+//! run removes any, `needed_tombstones` asks the host.
+//!
 //! In a log with deltas, a delta does not enter the map. So a key keeps its last record that is not a
 //! delta, and all deltas after it.
 //!
@@ -40,6 +43,7 @@ mod batch_filter;
 mod compacted_file;
 mod kept_markers;
 mod key_offset_map;
+mod needed_tombstones;
 mod planning;
 mod replacement;
 mod run;
@@ -49,6 +53,7 @@ pub use run::{CompactionOptions, CompactionReport, compact};
 
 use crate::segment::Segment;
 use crate::{CompactedSegment, LogError, PartitionLog};
+use bytes::Bytes;
 use pyralog_model::{Lsn, Offset};
 use std::sync::Arc;
 
@@ -57,6 +62,16 @@ pub trait CompactionHost {
     /// Called after every few bytes read or written. May wait, to limit the rate. Returns false to
     /// stop the run, which leaves the partition in a valid state.
     fn may_continue(&mut self, bytes: u64) -> bool;
+
+    /// For each key, whether its last record in any other partition of the log has a value. `None` if that is unknown.
+    /// It is called only if [`PartitionLog::set_shares_keys`] has asked for it.
+    fn find_values_elsewhere(
+        &mut self,
+        _log: &PartitionLog,
+        _keys: Vec<Bytes>,
+    ) -> Option<Vec<bool>> {
+        None
+    }
 
     /// Calls `SegmentWriter::replace` on the thread of the segment writer.
     ///

@@ -23,6 +23,8 @@
 //! │  ├─ actors          one_for_one    the 16 shards of keyed and durable actors
 //! │  ├─ programs        dynamic        one supervisor for each Batuta program
 //! │  ├─ default-replicas worker        gives logs their replicas when the cluster grows
+//! │  ├─ announcements   worker         tells readers of added partitions
+//! │  ├─ tombstones      worker         tells compaction which keys have values in other partitions
 //! │  ├─ planner         worker         repairs, drains and balances the cluster
 //! │  ├─ transactions    one_for_one    ends transactions that a loss of data has left open
 //! │  ├─ doors           one_for_one

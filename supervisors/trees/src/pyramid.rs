@@ -297,6 +297,7 @@ pub(crate) fn pyramid_child(
         programs_child(&programs),
         shen.admin().default_replicas_child(),
         shen.admin().announcements_child(),
+        shen.tombstones_child(),
         shen.admin().planner_child(),
         transactions.child(),
         ChildSpec::supervisor("doors", move |_| SupervisorSpec::one_for_one(doors.clone())),

@@ -23,7 +23,9 @@ use super::retention_time::RetentionTimeSource;
 use super::segment_writer_thread::{CleanupTask, SegmentWriterJob};
 use super::start_requests::{StartHandlers, StartRequest};
 use super::stop_signal::StopSignal;
+use super::tombstone_checks::{TombstoneCheck, TombstoneChecks};
 use super::write_watch;
+use bytes::Bytes;
 use pyralog_disk::HealthLatch;
 use pyralog_env::{Clock, MonotonicTime};
 use pyralog_log::{
@@ -43,6 +45,8 @@ use tokio::sync::oneshot;
 /// The wait after a change of settings. All partitions of a log report the same change, and there
 /// may be ten thousand.
 const SETTINGS_CHANGE_DELAY: Duration = Duration::from_millis(100);
+/// How often a wait for other partitions looks whether the store stops.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The most bytes of a partition that one pass searches for gaps, so that compaction gets its turn.
 const GAP_SEARCH_BYTES_MAX: u64 = 1 << 30;
 
@@ -83,6 +87,7 @@ pub(crate) struct CleanupThread {
     pub(crate) partitions: Arc<RwLock<BTreeMap<PartitionId, Arc<PartitionLog>>>>,
     /// Partitions with several copies, whose leaders remove old records.
     pub(crate) start_handlers: StartHandlers,
+    pub(crate) tombstone_checks: TombstoneChecks,
     pub(crate) writer_jobs: SyncSender<SegmentWriterJob>,
     pub(crate) clock: Arc<dyn Clock>,
     /// The time that the age of records is measured by.
@@ -342,6 +347,19 @@ impl CompactionHost for CleanupCompactionHost<'_> {
     fn may_continue(&mut self, bytes: u64) -> bool {
         self.thread.expire_during_compaction();
         self.limiter.take(bytes) && self.thread.health.failure().is_none()
+    }
+
+    fn find_values_elsewhere(&mut self, log: &PartitionLog, keys: Vec<Bytes>) -> Option<Vec<bool>> {
+        let CleanupThread { tombstone_checks, clock, .. } = self.thread;
+        let answer = tombstone_checks.ask(log.id(), keys)?;
+        let deadline = clock.monotonic() + TombstoneCheck::TIMEOUT;
+        while clock.monotonic() < deadline && !self.thread.should_stop() {
+            match answer.recv_timeout(STOP_CHECK_INTERVAL) {
+                Err(RecvTimeoutError::Timeout) => {}
+                answered => return answered.ok(),
+            }
+        }
+        None
     }
 
     fn replace(

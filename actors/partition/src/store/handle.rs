@@ -17,6 +17,7 @@ use super::scrub_thread::ScrubJob;
 use super::segment_writer_thread::{CleanupTask, SegmentWriterJob};
 use super::shared_committer::SharedCommitter;
 use super::start_requests::StartHandlers;
+use super::tombstone_checks::TombstoneChecks;
 use super::write_watch::WriteWatch;
 use super::{DamagedPartitions, Partitions};
 use pyralog_disk::{DiskHealth, HealthLatch};
@@ -54,6 +55,8 @@ pub struct StoreHandle {
     pub(super) partitions: Arc<RwLock<Partitions>>,
     /// Where to ask for a new log start of a partition with several copies.
     pub(crate) start_handlers: StartHandlers,
+    /// What compaction asks about other partitions.
+    pub tombstone_checks: TombstoneChecks,
     pub(crate) wal_file_bytes: usize,
     /// Partitions that this start could not open.
     pub(super) damaged: Arc<RwLock<DamagedPartitions>>,

@@ -11,6 +11,7 @@ use super::shared_committer::{GroupCommitter, SharedCommitter};
 use super::start_requests::StartHandlers;
 use super::stop_signal::StopSignal;
 use super::synced_committer::SyncedGroupCommitter;
+use super::tombstone_checks::TombstoneChecks;
 use super::unsynced_committer::UnsyncedGroupCommitter;
 use super::write_watch::WriteWatch;
 use pyralog_disk::{HealthLatch, OwnedThread};
@@ -77,6 +78,7 @@ pub(super) struct JournalContext {
     pub(super) findings: DamageFindings,
     pub(super) partitions: Arc<RwLock<Partitions>>,
     pub(super) start_handlers: StartHandlers,
+    pub(super) tombstone_checks: TombstoneChecks,
     pub(super) epoch_floor: NodeEpochFloor,
     pub(super) stop: Arc<StopSignal>,
     /// The store was in no circle when it was opened.
@@ -140,6 +142,7 @@ impl Journal {
             stop: Arc::clone(&context.stop),
             partitions: Arc::clone(partitions),
             start_handlers: context.start_handlers.clone(),
+            tombstone_checks: context.tombstone_checks.clone(),
             writer_jobs: writer_jobs.clone(),
             clock: Arc::clone(clock),
             time: Arc::clone(&context.time),

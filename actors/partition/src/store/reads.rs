@@ -90,6 +90,24 @@ impl StoreHandle {
         self.run_on_reader(&self.key_lookups, find_all).await?
     }
 
+    /// For each lookup, whether its newest record has a value. It delays no lookup of a client.
+    ///
+    /// # Errors
+    /// As `find`.
+    pub async fn find_values(
+        &self,
+        partition: PartitionId,
+        lookups: Vec<KeyLookup>,
+    ) -> Result<Vec<bool>, KeyLookupError> {
+        let indexes = Arc::clone(&self.key_indexes);
+        let has_value = move |lookup| {
+            let found = indexes.find(partition, &lookup)?;
+            Ok(found.first().is_some_and(|newest| newest.record.value.is_some()))
+        };
+        let find_all = move || Ok(lookups.into_iter().map(has_value).collect());
+        self.run_on_reader(&self.background_reads, find_all).await?
+    }
+
     /// The offsets before the log start that may have a key, newest first. A range is one record, or is
     /// not indexed. Call it after `find`, which brings the index up to date.
     ///

@@ -1,6 +1,7 @@
 //! Decides which records of a batch stay. Pure functions.
 
 use super::key_offset_map::KeyOffsetMap;
+use super::needed_tombstones::NeededTombstones;
 use crate::mutation::{ActiveMutation, LogMutation};
 use crate::{FrameHeader, RetentionTime, SessionTable};
 use bytes::Bytes;
@@ -27,6 +28,8 @@ pub(super) struct BatchFilter<'a> {
     pub(super) has_unreadable_batch: Cell<bool>,
     /// Tombstones from this offset on stay, for a replica that is copying the log or for a pin.
     pub(super) keeps_tombstones_from: Option<Offset>,
+    /// These stay too.
+    pub(super) needed: NeededTombstones,
     /// The offset after the highest tombstone that was found to be expired.
     pub(super) tombstones_removed_below: Cell<Offset>,
     pub(super) mutation: ActiveMutation,
@@ -86,6 +89,16 @@ impl BatchFilter<'_> {
         (FilteredBatch::Rewritten(rewritten), removed)
     }
 
+    /// The records of a batch that compaction has written, if its tombstones have expired.
+    pub(super) fn records_past_horizon(&self, batch: &Bytes) -> Option<Vec<RawRecord>> {
+        BatchHeader::parse(batch).ok()?.delete_horizon().filter(|it| self.has_passed(*it))?;
+        readable_records(batch).map(|(_, records)| records)
+    }
+
+    fn has_passed(&self, horizon: i64) -> bool {
+        horizon <= self.now.earliest.0
+    }
+
     fn is_removable(&self, base: Offset, record: &RawRecord, horizon: Option<i64>) -> bool {
         let Some(key) = &record.key else { return false };
         let offset = base.plus(record.offset_delta as u64);
@@ -93,7 +106,8 @@ impl BatchFilter<'_> {
         let is_other = |latest: Offset| latest > offset || by_time && latest != offset;
         let is_superseded = self.keys.latest(key).is_some_and(is_other);
         let is_expired = horizon.is_some_and(|horizon| {
-            horizon <= self.now.earliest.0
+            self.has_passed(horizon)
+                && !self.needed.contains(offset)
                 && !self.has_unreadable_batch.get()
                 && self.keeps_tombstones_from.is_none_or(|from| offset < from)
         }) || self.mutation.is(LogMutation::TombstoneTooEarly);

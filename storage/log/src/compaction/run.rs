@@ -4,6 +4,7 @@ use super::batch_filter::{BatchFilter, FilteredBatch, SourceBatch, readable_reco
 use super::compacted_file::{CompactedFile, discard};
 use super::kept_markers::KeptMarkers;
 use super::key_offset_map::KeyOffsetMap;
+use super::needed_tombstones::NeededTombstones;
 use super::planning::{DirtyRange, dirty_range, groups};
 use super::{CompactionHost, ReplacementOutcome, SegmentReplacement};
 use crate::mutation::{ActiveMutation, LogMutation};
@@ -100,7 +101,7 @@ impl CompactionRun<'_> {
             self.find_markers(sources, settings.delete_retention_ms)?;
         }
         let epoch_ends = epoch_ends(sources)?;
-        let filter = BatchFilter {
+        let mut filter = BatchFilter {
             keys: &keys,
             mapped_end,
             sessions: &sessions,
@@ -109,9 +110,13 @@ impl CompactionRun<'_> {
             delete_retention_ms: settings.delete_retention_ms,
             has_unreadable_batch: Cell::new(false),
             keeps_tombstones_from: self.log.keeps_tombstones_from(),
+            needed: NeededTombstones::default(),
             tombstones_removed_below: Cell::default(),
             mutation: self.log.mutation,
         };
+        if self.log.shares_keys() {
+            filter.needed = self.find_needed_tombstones(&filter, sources)?;
+        }
         let header = SEGMENT_HEADER_BYTES as u64;
         let bytes = sources.iter().map(|segment| segment.extent(|e| e.bytes) - header);
         let bytes: Vec<u64> = bytes.collect();
@@ -126,6 +131,28 @@ impl CompactionRun<'_> {
         self.host.save_first_dirty_offset(self.log, mapped_end)?;
         self.report.first_dirty_offset = mapped_end;
         Ok(())
+    }
+
+    fn find_needed_tombstones(
+        &mut self,
+        filter: &BatchFilter<'_>,
+        sources: &[Arc<Segment>],
+    ) -> Result<NeededTombstones, LogError> {
+        let mut needed = NeededTombstones::default();
+        for segment in sources.iter().filter(|segment| segment.is_compacted()) {
+            segment.walk(segment.base(), |header, batch| {
+                self.count_read(header.frame_bytes())?;
+                for record in filter.records_past_horizon(batch).unwrap_or_default() {
+                    let offset = header.base_offset.plus(record.offset_delta as u64);
+                    if let Some(key) = record.key.filter(|_| record.is_tombstone) {
+                        needed.add((offset, &key), self.log, self.host);
+                    }
+                }
+                Ok(ControlFlow::Continue(()))
+            })?;
+        }
+        needed.check_waiting(self.log, self.host);
+        Ok(needed)
     }
 
     /// A marker has no timestamp. Its age is that of its Scarab id, or else that of its segment.

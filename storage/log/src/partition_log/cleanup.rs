@@ -21,6 +21,7 @@ use std::time::Duration;
 pub(super) struct CleanupState {
     settings: Option<CleanupSettings>,
     has_deltas: bool,
+    shares_keys: bool,
     /// Retention keeps the records from `source_start` on.
     follows_source: bool,
     /// The start of the partition that a mirror copies into this one. Only the leader learns it.
@@ -70,6 +71,15 @@ impl PartitionLog {
     /// Lets compaction tell deltas from other records. Call it before `set_cleanup_settings`.
     pub fn set_has_deltas(&self, has_deltas: bool) {
         self.cleanup().has_deltas = has_deltas;
+    }
+
+    /// Makes compaction keep the tombstones that hide a value in another partition. Call it before `set_cleanup_settings`.
+    pub fn set_shares_keys(&self, shares_keys: bool) {
+        self.cleanup().shares_keys = shares_keys;
+    }
+
+    pub(crate) fn shares_keys(&self) -> bool {
+        self.cleanup().shares_keys
     }
 
     /// Makes retention keep the records that the source of a mirror still has. Call it before `set_cleanup_settings`.

@@ -37,6 +37,7 @@ impl Case {
             delete_retention_ms: 500,
             has_unreadable_batch: Cell::new(false),
             keeps_tombstones_from: None,
+            needed: NeededTombstones::default(),
             tombstones_removed_below: Cell::default(),
             mutation: ActiveMutation::default(),
         };
@@ -155,6 +156,7 @@ fn a_tombstone_after_an_unreadable_batch_is_kept() {
         delete_retention_ms: 0,
         has_unreadable_batch: Cell::new(false),
         keeps_tombstones_from: None,
+        needed: NeededTombstones::default(),
         tombstones_removed_below: Cell::default(),
         mutation: ActiveMutation::default(),
     };

@@ -1,4 +1,4 @@
-//! Keys whose records are in several partitions, because the log has got more of them.
+//! Keys whose records are in several partitions, because the log has got more of them or its producers disagree.
 
 use pyralog_simulated::*;
 use serde_json::{Value, json};
@@ -29,6 +29,17 @@ fn values(log: &Log) -> Vec<String> {
     let query = format!("SELECT text(_value) FROM latest.{} WHERE _key <> 'other'", log.name);
     assert_eq!(log.cluster.sql(&query), found);
     found
+}
+
+/// Lets compaction run in both partitions until their tombstones have expired.
+fn compact(log: &Log) {
+    for _ in 0..6 {
+        for partition in 0..2 {
+            let other = json!({ "key": "other", "value": "x", "partition": partition });
+            log.cluster.request_retrying("POST", &format!("{}/records", log.path()), other).ok();
+        }
+        advance(11 * SECOND);
+    }
 }
 
 #[test]
@@ -95,14 +106,61 @@ fn a_deleted_key_stays_deleted_if_compaction_begins_after_partitions_were_added(
         log.alter(&QUICK_COMPACTION);
         advance(SECOND);
         write_keys(&log, json!({ "value": null }));
-        for _ in 0..6 {
-            for partition in 0..2 {
-                let other = json!({ "key": "other", "value": "x", "partition": partition });
-                cluster.post("/v1/logs/profiles/records", other);
-            }
-            advance(11 * SECOND);
-        }
+        compact(&log);
         assert!(cluster.metric("pyralog_compacted_records_total") > 0.0);
+        assert_eq!(values(&log), [""; 0]);
+    });
+}
+
+/// As with a librdkafka client and HTTP, whose default partitioners differ.
+#[test]
+fn a_tombstone_stays_while_another_partition_has_a_value() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        let log =
+            cluster.log("profiles").create_with(&QUICK_COMPACTION, json!({ "partitions": 2 }));
+        let tombstones = || cluster.sql("SELECT count(*) FROM profiles WHERE _value IS NULL");
+        write_keys(&log, json!({ "value": "private", "partition": 0 }));
+        advance(SECOND);
+        write_keys(&log, json!({ "value": null, "partition": 1 }));
+        cluster.post(
+            "/v1/logs/profiles/records",
+            json!({ "key": "unused", "value": null, "partition": 1 }),
+        );
+        compact(&log);
+        assert_eq!((values(&log), tombstones()), (vec![], vec![KEYS.to_string()]));
+
+        note("the other copies have kept them too");
+        let leader = log.leader_of(1);
+        cluster.kill(&leader);
+        advance(20 * SECOND);
+        assert_eq!(values(&log), [""; 0]);
+        cluster.start(&leader);
+
+        write_keys(&log, json!({ "value": null, "partition": 0 }));
+        compact(&log);
+        assert_eq!(tombstones(), ["0"]);
+    });
+}
+
+#[test]
+fn a_tombstone_stays_while_another_partition_does_not_answer() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(2).start();
+        let fields = json!({ "partitions": 2, "replication_factor": 1 });
+        let log = cluster.log("profiles").create_with(&QUICK_COMPACTION, fields);
+        write_keys(&log, json!({ "value": "private", "partition": 0 }));
+        advance(SECOND);
+        write_keys(&log, json!({ "value": null, "partition": 1 }));
+        let (away, stays) = (log.leader_of(0), log.leader_of(1));
+        cluster.kill(&away);
+        for _ in 0..6 {
+            let other = json!({ "key": "other", "value": "x", "partition": 1 });
+            cluster.post("/v1/logs/profiles/records", other);
+            advance(21 * SECOND);
+        }
+        assert!(cluster.metric_at(&stays, "pyralog_compacted_records_total") > 2.0);
+        cluster.start(&away);
         assert_eq!(values(&log), [""; 0]);
     });
 }
