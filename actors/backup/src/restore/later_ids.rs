@@ -1,4 +1,5 @@
-//! The time of another cluster can be ahead. Its ids would then hide new records of their keys in other partitions.
+//! The time of another cluster can be ahead. Its ids would then hide new records of their keys in other partitions,
+//! which a log can also get later.
 
 use crate::backups::Backups;
 use pyralog_directory::{LogEntry, RestoreSource};
@@ -17,10 +18,7 @@ impl Backups {
         log: &LogEntry,
         catalog: &BackupCatalog,
     ) -> Result<(), ApiError> {
-        if log.partitions == 1 {
-            return Ok(());
-        }
-        let mut last_ms = 0;
+        let mut last_ms = log.settings.promoted_ms().unwrap_or(0);
         for time_ms in self.read_manifests(source, log, catalog, last_append_ms).await {
             // The restore of a damaged backup begins, and waits for the repair.
             let is_damaged = time_ms.as_ref().is_err_and(|it| it.code == ErrorCode::StorageCorrupt);

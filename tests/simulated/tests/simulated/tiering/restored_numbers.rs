@@ -83,7 +83,7 @@ fn a_log_with_later_ids_than_the_cluster_is_not_restored_yet() {
     simulate(|| {
         step_wall_clock(60_000);
         let old = with_bucket().start();
-        let log = old.log("events").create_with(&[], json!({ "partitions": 2 }));
+        let log = old.log("events").create(&[]);
         back_up(&old);
         // The catalog stays as it is, so its time is not ahead.
         advance(100 * SECOND);
