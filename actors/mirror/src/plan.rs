@@ -137,7 +137,7 @@ impl Mirrors {
         }
         check_read_rights(source, metadata, &ends).await?;
         for ((name, topic), settings) in
-            topics.iter().zip(settings_of(source, metadata, &names).await?)
+            topics.iter().zip(settings_of(source, metadata, &names, &directory).await?)
         {
             let settings = settings?;
             let create = CreateLog {

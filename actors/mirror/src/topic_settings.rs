@@ -1,10 +1,11 @@
 //! The settings that a log takes from its topic. Replicas, durability and tiering are local choices.
 
 use crate::source::{AskSettings, SourceClient, SourceMetadata, source_unavailable};
-use pyralog_model::{ApiError, ErrorCode, LogSettings};
+use pyralog_directory::{Directory, FeatureLevel};
+use pyralog_model::{ApiError, ErrorCode, KEY_ORDER, LogSettings};
 use std::collections::BTreeMap;
 
-pub(crate) const COPIED_KEYS: [&str; 13] = [
+pub(crate) const COPIED_KEYS: [&str; 14] = [
     "cleanup.policy",
     "delete.retention.ms",
     "max.compaction.lag.ms",
@@ -14,6 +15,7 @@ pub(crate) const COPIED_KEYS: [&str; 13] = [
     "message.timestamp.type",
     "min.cleanable.dirty.ratio",
     "min.compaction.lag.ms",
+    KEY_ORDER,
     "retention.bytes",
     "retention.ms",
     "segment.bytes",
@@ -38,6 +40,7 @@ pub(crate) async fn settings_of(
     source: &SourceClient,
     metadata: &SourceMetadata,
     topics: &[&str],
+    directory: &Directory,
 ) -> Result<Vec<Result<TopicSettings, ApiError>>, ApiError> {
     let mut all = Vec::new();
     for chunk in topics.chunks(TOPICS_PER_REQUEST) {
@@ -70,7 +73,7 @@ pub(crate) async fn settings_of(
                             format!("the settings of topic '{topic}' are unknown: {it}"),
                         )
                     };
-                    answer.map(|settings| usable(topic, settings)).map_err(explain)
+                    answer.map(|settings| usable(topic, settings, directory)).map_err(explain)
                 }));
             }
         }
@@ -78,7 +81,10 @@ pub(crate) async fn settings_of(
     Ok(all)
 }
 
-fn usable(topic: &str, settings: Settings) -> TopicSettings {
+fn usable(topic: &str, mut settings: Settings, directory: &Directory) -> TopicSettings {
+    // Copies have other ids. Below that level, timestamps decide without a setting.
+    let stores_order = directory.supported_level() >= FeatureLevel::COMPARED_TIMES;
+    settings.retain(|key, value| key != KEY_ORDER || (stores_order && value == "timestamp"));
     let mut usable = TopicSettings::default();
     for (key, value) in settings {
         match LogSettings::default().set(&key, &value) {

@@ -11,9 +11,9 @@ use pyralog_behaviour::{JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_directory::{
     Directory, MirrorEntry, MirrorStage, MirrorTable, MirroredLog, MirroredLogChange,
 };
-use pyralog_model::{ApiError, LogName, Offset, SCHEMAS_LOG};
+use pyralog_model::{ApiError, KEY_ORDER, LogName, Offset, SCHEMAS_LOG};
 use pyralog_shen::CreateLog;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -194,7 +194,7 @@ impl Mirror {
         });
         let names: Vec<&str> = topics.iter().map(|(name, _)| name.as_str()).collect();
         for ((name, topic), settings) in
-            topics.iter().zip(settings_of(&self.source, metadata, &names).await?)
+            topics.iter().zip(settings_of(&self.source, metadata, &names, &directory).await?)
         {
             let followed =
                 async { self.follow_topic(metadata, name, topic, settings?.copied).await };
@@ -273,14 +273,16 @@ impl Mirror {
                 self.node.change_logs(&self.name, vec![(name.clone(), change)]).await?;
             }
             // Only changes are copied, so that a local change holds until the source changes the same key.
-            let is_new = |(key, value): &(&String, &String)| {
-                claimed.settings.get(*key) != Some(value)
+            let is_changed = |key: &&str| {
+                claimed.settings.get(*key) != settings.get(*key)
                     && local_settings(&self.entry, name, &settings).all(|(local, _)| local != *key)
             };
-            let changed = settings
-                .iter()
-                .filter(is_new)
-                .map(|(key, value)| (key.clone(), Some(value.clone())));
+            // A source names the order of keys only while it is set.
+            let keys = BTreeSet::from_iter(settings.keys().map(String::as_str).chain([KEY_ORDER]));
+            let changed = keys
+                .into_iter()
+                .filter(is_changed)
+                .map(|key| (key.to_owned(), settings.get(key).cloned()));
             let altered = shen.admin().alter_settings(log.number, changed.collect(), false).await;
             altered.map_err(|error| {
                 ApiError::new(error.code, format!("its new settings do not suit the log: {error}"))

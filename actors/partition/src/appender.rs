@@ -40,8 +40,8 @@ use pyralog_log::{
     SessionState,
 };
 use pyralog_model::{
-    ApiError, BatchHeader, ErrorCode, HASHED_PRODUCER_ID_MIN, LeaderEpoch, Offset, ProducerEpoch,
-    ScarabId, TransactionId, TransactionMarker, TransactionOutcome, may_have_keys,
+    ApiError, BatchHeader, ErrorCode, HASHED_PRODUCER_ID_MIN, LeaderEpoch, LogicalTime, Offset,
+    ProducerEpoch, ScarabId, TransactionId, TransactionMarker, TransactionOutcome, may_have_keys,
 };
 use pyralog_ouroboros::is_epoch_gap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -63,8 +63,6 @@ const PAUSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest wait until the ids of this node exceed those of the previous leader. If its clock was
 /// further ahead, records get no ids meanwhile.
 const ID_WAIT_MAX: Duration = Duration::from_secs(1);
-/// Ids that are less far ahead of the time do not delay an acknowledgement.
-const IDS_AHEAD_IGNORED: Duration = Duration::from_millis(3);
 
 /// Appends to one partition, while this node has the only copy or leads the copies.
 #[derive(Debug)]
@@ -366,6 +364,7 @@ impl PartitionAppender {
         }
         let log_start = self.log.visible_start();
         let durability = self.log.durability();
+        let offsets = batches.iter().map(|(header, _)| header.offset_count()).sum();
         let mut has_waited = false;
         loop {
             let slot = self.store.reserve(&self.log).await?;
@@ -398,7 +397,7 @@ impl PartitionAppender {
                 AppendAttempt::Queued(response, end) => {
                     let pending =
                         PendingAppend::queued(response, end, (log_start, durability), admitted)
-                            .delayed(self.time_until_last_id());
+                            .delayed(self.time_of_ids(offsets));
                     return Ok(pending.with_copies(self.committed.as_ref()));
                 }
                 AppendAttempt::AlreadyStored(appended) => {
@@ -620,15 +619,11 @@ impl PartitionAppender {
         batches.iter().any(has_keys).then_some(wait)
     }
 
-    /// After many claims, ids run ahead of the time. Until it has reached those of the last append, a later append at
-    /// another Pyramid would get smaller ones. Appends that have not waited for `until_ordered` have no keys.
-    fn time_until_last_id(&self) -> Option<Duration> {
-        let ids = self.ids_that_order_keys()?;
-        let now_ms = u64::try_from(ids.time()?.0).ok()?;
-        let ahead =
-            Duration::from_millis(self.state().last_id?.time().unix_ms().checked_sub(now_ms)?);
-        ((IDS_AHEAD_IGNORED..=2 * ID_WAIT_MAX).contains(&ahead) && ids.until_ordered().is_none())
-            .then_some(ahead)
+    /// The ids of so many offsets reach into the future. Until then, an append at another Pyramid would get smaller ones.
+    fn time_of_ids(&self, offsets: u64) -> Option<Duration> {
+        let time = Duration::from_millis(offsets / LogicalTime::IDS_PER_MS);
+        // A larger append gets no ids.
+        self.ids_that_order_keys().filter(|_| !time.is_zero() && time <= ID_WAIT_MAX).map(|_| time)
     }
 
     fn ids_that_order_keys(&self) -> Option<&Arc<dyn ScarabIdSource>> {

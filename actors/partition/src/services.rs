@@ -26,7 +26,7 @@ pub trait ScarabIdSource: Send + Sync {
         None
     }
 
-    /// How long new ids can be out of order with those of other nodes, after a start or a step of that time.
+    /// How long new ids can be out of order with those of other nodes, after a start, a step of that time or large claims.
     fn until_ordered(&self) -> Option<Duration> {
         None
     }

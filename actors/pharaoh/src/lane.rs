@@ -36,6 +36,8 @@ const WAIT_BELOW_MS: u64 = 500;
 const WAIT_BELOW_IDS_MS: u64 = 20;
 /// How far the last id may be ahead of `ActiveLane::start`.
 const IDS_AHEAD_MS: u64 = 1_000;
+/// Ids that are less far ahead of the time count as ordered.
+const IGNORED_LEAD: u64 = 3 * LogicalTime::IDS_PER_MS;
 /// The most that a durable bound can be ahead of the time. After a restart ids start at the last
 /// bound, may run ahead of it, and a new bound is ahead of them.
 const BOUND_AHEAD: u64 =
@@ -235,11 +237,13 @@ impl LaneHandle {
         self.time().map_or_else(|| self.0.clock.wall().0, |time| time.unix_ms().cast_signed())
     }
 
-    /// How long new ids can be out of order with those of other Pyramids, after a start or a step of the time.
+    /// How long new ids can be out of order with those of other Pyramids, after a start, a step of the time
+    /// or large claims.
     pub fn until_ordered(&self) -> Option<Duration> {
         let (active, now) = (self.active(), self.0.clock.monotonic());
         let lane = active.as_ref()?;
-        let lead = lane.floor.0.saturating_sub(lane.time(now).0);
+        let claimed = lane.generator.next().0.saturating_sub(IGNORED_LEAD);
+        let lead = lane.floor.0.max(claimed).saturating_sub(lane.time(now).0);
         let lead_ms = if lead <= BOUND_AHEAD { lead.div_ceil(LogicalTime::IDS_PER_MS) } else { 0 };
         let wait = Duration::from_millis(lead_ms).max(lane.clock.until_settled(now));
         (!wait.is_zero()).then_some(wait)

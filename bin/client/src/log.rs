@@ -262,6 +262,9 @@ fn describe_changes(request: &AlterLogRequest, log: &LogDescription) -> String {
     for row in log.settings.iter().filter(|row| touched(&row.key)) {
         parts.push(format!("{} = {}", row.key, row.value));
     }
+    let has_row = |key: &&String| log.settings.iter().any(|row| row.key == **key);
+    parts
+        .extend(request.unset.iter().filter(|key| !has_row(key)).map(|key| format!("{key} unset")));
     if let (Some(_), Some(schema)) = (&request.schema, &log.schema) {
         parts.push(format!("schema version {}", schema.version));
     }

@@ -57,7 +57,7 @@ enum UnknownOrderCause {
     NoId,
     Copied,
     Simultaneous,
-    Contradiction,
+    Unconfirmed,
 }
 
 impl KeyOrder {
@@ -98,8 +98,8 @@ impl IdHistory {
             Ok(())
         } else if new_ms <= old_ms + SIMULTANEOUS_MS {
             Err(UnknownOrderCause::Simultaneous)
-        } else if self.may_be_skewed && newer.timestamp_ms < older.timestamp_ms {
-            Err(UnknownOrderCause::Contradiction)
+        } else if self.may_be_skewed && newer.timestamp_ms <= older.timestamp_ms {
+            Err(UnknownOrderCause::Unconfirmed)
         } else {
             Ok(())
         }
@@ -111,21 +111,28 @@ impl UnknownOrder {
     pub fn error(self, log: &str, key: &[u8]) -> ApiError {
         let key = String::from_utf8_lossy(&key[..key.len().min(SHOWN_KEY_BYTES)]);
         let [one, other] = self.partitions;
-        let cause = match self.cause {
-            UnknownOrderCause::NoId => "one has no Scarab id",
-            UnknownOrderCause::Copied => "a mirror has filled the log",
-            UnknownOrderCause::Simultaneous => {
-                "two Pyramids have appended them at the same time. Send each key to one partition, and \
-                 append this one again"
+        let (cause, remedy) = match self.cause {
+            UnknownOrderCause::NoId => {
+                ("one has no Scarab id", "Append the right value to both partitions")
             }
-            UnknownOrderCause::Contradiction => {
-                "their ids and their timestamps disagree, and the log is from before feature level 8. If the \
-                 clocks of the nodes were steady, set pyralog.keys.order=id"
-            }
+            UnknownOrderCause::Copied => (
+                "a mirror has filled the log",
+                "After the promotion, you can append the right value again",
+            ),
+            UnknownOrderCause::Simultaneous => (
+                "two Pyramids have appended them at the same time",
+                "Append the right value again, and give all producers one partitioner; librdkafka needs \
+                 partitioner=murmur2_random",
+            ),
+            UnknownOrderCause::Unconfirmed => (
+                "the log is from before feature level 8, and their timestamps do not confirm the order of their ids",
+                "Append the right value again",
+            ),
         };
         let message = format!(
             "the key {key:?} has records in the partitions {} and {} of log '{log}'. It is unknown which is newer, \
-             because {cause}. To let the timestamps decide, run `pyralog log alter {log} --set {KEY_ORDER}=timestamp`",
+             because {cause}. `pyralog get --partition N` shows each. {remedy}. Or let the timestamps decide for all \
+             keys, if those of all producers are right: `pyralog log alter {log} --set {KEY_ORDER}=timestamp`",
             one.min(other),
             one.max(other)
         );
@@ -135,7 +142,7 @@ impl UnknownOrder {
 
 #[cfg(test)]
 mod tests {
-    use super::UnknownOrderCause::{Contradiction, Copied, NoId, Simultaneous};
+    use super::UnknownOrderCause::{Copied, NoId, Simultaneous, Unconfirmed};
     use super::*;
     use crate::Lane;
 
@@ -173,8 +180,9 @@ mod tests {
             (own, vec![deleted(first), close], Err(Simultaneous)),
             (own, vec![first, later, without_id], Err(NoId)),
             (own, vec![without_id], Ok(4)),
-            (upgraded, vec![first, later], Err(Contradiction)),
-            (upgraded, vec![close, later], Ok(2)),
+            (upgraded, vec![first, later], Err(Unconfirmed)),
+            (upgraded, vec![close, later], Err(Unconfirmed)),
+            (upgraded, vec![first, version(1, 16, 1)], Ok(1)),
             (upgraded, vec![first, same_lane], Ok(3)),
             (promoted, vec![first, same_lane], Err(Copied)),
             (promoted, vec![first, later, version(5, 100, -9)], Ok(5)),

@@ -45,6 +45,12 @@ impl LaneHandle {
         loop {
             progress.borrow_and_update();
             let _ = tokio::time::timeout_at(timeout.deadline(), self.wait_ready()).await;
+            if let Some(wait) = self.time_until_large_claim(count) {
+                tokio::select! {
+                    () = &mut timeout => return Err(self.claim_error(0)),
+                    () = tokio::time::sleep(wait) => continue,
+                }
+            }
             let claimed = match after {
                 Some(after) => self.claim_after(after, count),
                 None => self.claim(count),
@@ -62,6 +68,14 @@ impl LaneHandle {
                 _ = retry => {}
             }
         }
+    }
+
+    /// Large claims in a row would keep the ids ahead of the time, and appends with keys waiting for `until_ordered`.
+    fn time_until_large_claim(&self, count: u32) -> Option<Duration> {
+        let (active, now) = (self.active(), self.0.clock.monotonic());
+        let lane = active.as_ref().filter(|_| u64::from(count) > LogicalTime::IDS_PER_MS)?;
+        let ahead_ms = lane.next(now).unix_ms() - lane.start(now).unix_ms();
+        (ahead_ms > 0).then(|| Duration::from_millis(ahead_ms))
     }
 
     /// Waits until the time is past all ids that the Pyramids have given to records with keys, and returns it.

@@ -36,6 +36,17 @@ impl FindKey {
         let values = found.iter().filter_map(|found| found.record.value.as_ref());
         found.len() >= self.records_max || values.map(Bytes::len).sum::<usize>() >= VALUES_BYTES_MAX
     }
+
+    /// How many of the first records a result can have.
+    fn count_within_limits(&self, found: &[FoundRecord]) -> usize {
+        let mut bytes = 0;
+        let has_room = |found: &&FoundRecord| {
+            let before = bytes;
+            bytes += found.record.value.as_ref().map_or(0, Bytes::len);
+            before < VALUES_BYTES_MAX
+        };
+        found.iter().take(self.records_max).take_while(has_room).count()
+    }
 }
 
 impl Records {
@@ -53,7 +64,7 @@ impl Records {
         if !has_key_index(&log.name, &log.settings) {
             return Err(no_index(log));
         }
-        let found = match find.partition {
+        let mut found = match find.partition {
             Some(partition) => self.find_key_in(log, find, partition..partition + 1).await?,
             None => {
                 let (found, whole) = tokio::join!(
@@ -65,17 +76,22 @@ impl Records {
                 found
             }
         };
-        let mut versions = Versions::of(found);
-        let order = match versions.0.len() {
-            0 | 1 => KeyOrder::Id,
-            _ => self.key_order(log).boxed().await?,
+        let is_spread = {
+            let mut partitions = found.iter().flatten().map(|it| it.partition);
+            partitions.next().is_some_and(|first| partitions.any(|it| it != first))
         };
-        let newest = versions.take_newest(find.records_max, order);
+        let order = if is_spread { self.key_order(log).boxed().await? } else { KeyOrder::Id };
+        if !matches!(order, KeyOrder::Append(_)) {
+            // A node may have had other settings. No record without its content must be chosen.
+            found.iter_mut().for_each(|found| found.truncate(find.count_within_limits(found)));
+        }
+        let newest = Versions::of(found).take_newest(find.records_max, order);
         newest.map_err(|unknown| unknown.error(log.name.as_str(), &find.key))
     }
 
     /// Like `find_key`, in partitions of this node. Only the caller can check the order of the appends, because another
-    /// node may have a newer record. For that check, the next record of each partition follows the result.
+    /// node may have a newer record. For that check, the next record of each partition follows the result,
+    /// without its content.
     pub(crate) async fn find_key_here(
         &self,
         log: &LogMetadata,
@@ -106,15 +122,16 @@ impl Records {
                     .partition(*id)
                     .is_some_and(|log| log.first_dirty_offset().min(log.stable_end()) > *below)
             };
-            let is_empty = found.iter().all(Vec::is_empty);
-            if is_empty && find.before.is_none() && searched.iter().any(is_compacted) {
+            let mut empty = searched.iter().zip(&found).filter(|(_, found)| found.is_empty());
+            if find.before.is_none() && empty.any(|(searched, _)| is_compacted(searched)) {
                 continue;
             }
             let (mut versions, order) = (Versions::of(found), self.unchecked_key_order(log));
             let newest = versions.take_newest(find.records_max, order.unwrap_or(KeyOrder::Id));
             let mut newest = newest.expect("these orders are always known");
             if order.is_none() {
-                newest.extend(versions.0.values_mut().filter_map(VecDeque::pop_front));
+                let next = versions.0.values_mut().filter_map(VecDeque::pop_front);
+                newest.extend(next.map(without_content));
             }
             return Ok(newest);
         }
@@ -188,6 +205,12 @@ impl Versions {
         }
         Ok(merged)
     }
+}
+
+fn without_content(mut found: FoundRecord) -> FoundRecord {
+    found.record.value = found.record.value.map(|_| Bytes::new());
+    found.record.headers.clear();
+    found
 }
 
 fn key_version(found: &FoundRecord) -> KeyVersion {

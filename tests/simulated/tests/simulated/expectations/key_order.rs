@@ -237,10 +237,47 @@ fn ids_that_run_ahead_hide_no_later_append() {
         for _ in 0..3 {
             cluster.request_at(&leader, "POST", "/v1/ids", json!({ "count": 1_000_000 })).ok();
         }
-        write(&log, 0, Some("old"), 0);
+        // The second writer does not wait for the acknowledgement of the first.
+        let record = json!({ "key": "tea", "value": "old", "partition": 0 }).to_string();
+        let _first =
+            cluster.send_http(&leader, "POST", "/v1/logs/prices/records", "", Some(record));
+        eventually("the first record", || log.value("tea"), Option::is_some);
         advance(20 * MILLISECOND);
         write(&log, 1, Some("new"), 0);
         assert_read(&cluster, Ok("new"));
+    });
+}
+
+#[test]
+fn steady_requests_for_many_ids_let_appends_pass() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        let log = spread_log(&cluster);
+        advance(10 * SECOND);
+        let (leader, body) = (log.leader_of(0), json!({ "count": 1_000_000 }).to_string());
+        let request = |_| cluster.send_http(&leader, "POST", "/v1/ids", "", Some(body.clone()));
+        let _requests = Vec::from_iter((0..20).map(request));
+        advance(50 * MILLISECOND);
+        let began = elapsed();
+        write(&log, 0, Some("passes"), 0);
+        assert!(elapsed() - began < 200 * MILLISECOND, "{:?}", elapsed() - began);
+    });
+}
+
+#[test]
+fn the_ids_of_a_large_batch_hide_no_later_append() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(3).start();
+        let log = spread_log(&cluster);
+        log.alter(&[("max.message.bytes", "8000000")]);
+        advance(10 * SECOND);
+        let mut records = vec![record("", ""); 170_000];
+        records.push(record("tea", "old"));
+        let (batch, count) = (pyralog_tests::batch::encode(&records), records.len() as i32);
+        cluster.producer().send_batch("prices", 0, batch, count).unwrap();
+        advance(20 * MILLISECOND);
+        write(&log, 1, Some("new"), 0);
+        assert_eq!(log.value("tea").as_deref(), Some("new"));
     });
 }
 
@@ -259,7 +296,7 @@ fn timestamps_must_confirm_ids_from_before_the_upgrade() {
         cluster.set("feature_level_max", 8);
         cluster.running().iter().for_each(|node| restart(&cluster, node));
         advance(10 * SECOND);
-        assert_read(&cluster, Err("disagree"));
+        assert_read(&cluster, Err("do not confirm"));
         write(&log, 2, Some("confirmed"), 0);
         assert_read(&cluster, Ok("confirmed"));
         advance(SECOND);
@@ -267,5 +304,29 @@ fn timestamps_must_confirm_ids_from_before_the_upgrade() {
         cluster.run(&setting);
         advance(SECOND);
         assert_read(&cluster, Ok("last"));
+    });
+}
+
+#[test]
+fn large_values_in_many_partitions_of_another_node_are_found() {
+    simulate(|| {
+        let cluster = Cluster::plan().pyramids(2).start();
+        let fields = json!({ "partitions": 8, "replication_factor": 1 });
+        let log = cluster.log("prices").create_with(&[("max.message.bytes", "16000000")], fields);
+        let (leader, large) = (log.leader_of(0), "x".repeat(13_000_000));
+        let batch = pyralog_tests::batch::encode(&[record("tea", &large)]);
+        for partition in (0..8).filter(|it| log.leader_of(*it) == leader) {
+            cluster.producer().send_batch("prices", partition as i32, batch.clone(), 1).unwrap();
+        }
+        let partition = (0..8).find(|it| log.leader_of(*it) != leader).unwrap();
+        advance(SECOND);
+        write(&log, partition, Some("small"), 0);
+        let found = cluster.request_at(
+            &log.leader_of(partition),
+            "GET",
+            "/v1/logs/prices/keys/tea",
+            json!(null),
+        );
+        assert_eq!(found.ok()["value"], "small");
     });
 }

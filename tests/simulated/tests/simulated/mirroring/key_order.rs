@@ -136,3 +136,47 @@ fn a_standby_keeps_the_order_that_was_chosen_for_it() {
         assert_newest(&new, "orders", COPIED);
     });
 }
+
+#[test]
+fn a_standby_follows_the_timestamps_only_while_its_source_does() {
+    simulate(|| {
+        let old = source();
+        old.log("orders").alter(&[BY_TIMESTAMP]);
+        let new = Mirror::start(bootstrap(&old));
+        new.mirror("create");
+        new.wait_for_end("orders/0", 1);
+        copy_older_record(&old, &new);
+        assert_newest(&new, "orders", COPIED);
+        old.log("orders").alter(&[(BY_TIMESTAMP.0, "id")]);
+        advance(20 * SECOND);
+        assert_order_is_unknown(&new, "orders");
+        let said = old.run(&["log", "alter", "orders", "--unset", BY_TIMESTAMP.0]);
+        assert_eq!(said.trim(), "changed orders: pyralog.keys.order unset");
+    });
+}
+
+#[test]
+fn a_standby_keeps_a_tombstone_that_hides_a_value_in_another_partition() {
+    simulate(|| {
+        let old = source();
+        let tombstone =
+            json!({ "key": "ada", "value": null, "partition": 1, "timestamp": now_ms() + 700_000 });
+        old.post("/v1/logs/orders/records", tombstone);
+        old.log("orders").alter(&[
+            BY_TIMESTAMP,
+            ("cleanup.policy", "compact"),
+            ("segment.ms", "1000"),
+        ]);
+        let new = Mirror::start(bootstrap(&old));
+        new.mirror("create --set=delete.retention.ms=1000 --set=min.cleanable.dirty.ratio=0.01");
+        for _ in 0..6 {
+            old.post(
+                "/v1/logs/orders/records",
+                json!({ "key": "bob", "value": "x", "partition": 1 }),
+            );
+            advance(11 * SECOND);
+        }
+        assert!(new.metric("pyralog_compacted_records_total") > 2.0);
+        assert_eq!(new.log("orders").value("ada"), None);
+    });
+}
