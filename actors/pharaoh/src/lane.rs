@@ -367,6 +367,10 @@ impl LaneHandle {
         if self.0.closed_forever.load(Ordering::Relaxed) {
             return;
         }
+        // The wait for this lease has ended, so claims wait for their bound again.
+        if active.as_ref().is_some_and(|lane| lane.next(self.0.clock.monotonic()) >= lane.to) {
+            self.0.is_overdue.store(false, Ordering::Relaxed);
+        }
         let continues =
             |lane: &&mut ActiveLane| lane.generator.lane() == grant.lane && grant.from < lane.to;
         if let Some(lane) = active.as_mut().filter(continues) {
