@@ -69,6 +69,11 @@ pub(crate) struct OpenTransaction {
 }
 
 impl CopyProgress {
+    /// The partition has all records that were written before this time. It lacks those behind an open transaction.
+    pub(crate) fn whole_until_ms(&self) -> i64 {
+        self.open_transaction.map_or(self.complete_ms, |open| open.seen_ms.min(self.complete_ms))
+    }
+
     /// The end of the offsets that can be copied.
     fn stable_end(&self) -> Option<Offset> {
         self.open_transaction.map(|open| open.first_offset).or(self.source_end)

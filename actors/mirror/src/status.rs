@@ -156,7 +156,7 @@ impl Mirror {
                     self.describe_partition(self.named(log, id), watermarks.high, &led, idle_state);
                 partitions.push(PartitionReport {
                     id,
-                    complete_ms: led.progress.complete_ms,
+                    complete_ms: led.progress.whole_until_ms(),
                     status,
                 });
             }

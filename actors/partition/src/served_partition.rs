@@ -338,7 +338,8 @@ fn apply_log_settings(
     };
     log.set_segment_bytes(settings.segment_bytes);
     log.set_has_deltas(name.has_deltas());
-    log.set_shares_keys(*partitions > 1 && !name.is_internal() && settings.has_key_index());
+    let finds_keys = !name.is_internal() && settings.has_key_index();
+    log.set_other_partitions(if finds_keys { partitions - 1 } else { 0 });
     if settings.is_tiered() {
         log.set_tiered();
     }

@@ -64,7 +64,7 @@ pub trait CompactionHost {
     fn may_continue(&mut self, bytes: u64) -> bool;
 
     /// For each key, whether its last record in any other partition of the log has a value. `None` if that is unknown.
-    /// It is called only if [`PartitionLog::set_shares_keys`] has asked for it.
+    /// It is called only if [`PartitionLog::set_other_partitions`] has named some.
     fn find_values_elsewhere(
         &mut self,
         _log: &PartitionLog,

@@ -32,7 +32,7 @@ use pyralog_log::{
     CompactionHost, CompactionOptions, LogError, PartitionLog, ReplacementOutcome, RetentionTime,
     SegmentReplacement, compact, dirty_range, retention_action, should_seal,
 };
-use pyralog_model::{Offset, PartitionId};
+use pyralog_model::{LogNumber, Offset, PartitionId};
 use rate_limiter::RateLimiter;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -101,6 +101,8 @@ pub(crate) struct CleanupThread {
     pub(crate) retry_delays: RetryDelays,
     /// When old records of all partitions were last expired.
     pub(crate) expired_at: Cell<MonotonicTime>,
+    /// A check of this log has failed in this pass. Its further partitions do not wait for the same failure.
+    pub(crate) unchecked_log: Cell<Option<LogNumber>>,
 }
 
 impl CleanupThread {
@@ -140,6 +142,7 @@ impl CleanupThread {
         }
         let logs = self.logs();
         self.retry_delays.retain(&logs);
+        self.unchecked_log.set(None);
         self.expired_at.set(self.clock.monotonic());
         for log in &logs {
             let expired = self.expire(log);
@@ -320,6 +323,19 @@ impl CleanupThread {
         Ok(())
     }
 
+    /// `None` if no answer comes in time.
+    fn check_tombstones(&self, partition: PartitionId, keys: Vec<Bytes>) -> Option<Vec<bool>> {
+        let answer = self.tombstone_checks.ask(partition, keys)?;
+        let deadline = self.clock.monotonic() + TombstoneCheck::TIMEOUT;
+        while self.clock.monotonic() < deadline && !self.should_stop() {
+            match answer.recv_timeout(STOP_CHECK_INTERVAL) {
+                Err(RecvTimeoutError::Timeout) => {}
+                answered => return answered.ok(),
+            }
+        }
+        None
+    }
+
     /// Has the segment writer run a task, and waits for the outcome.
     fn run_on_writer(
         &self,
@@ -350,16 +366,13 @@ impl CompactionHost for CleanupCompactionHost<'_> {
     }
 
     fn find_values_elsewhere(&mut self, log: &PartitionLog, keys: Vec<Bytes>) -> Option<Vec<bool>> {
-        let CleanupThread { tombstone_checks, clock, .. } = self.thread;
-        let answer = tombstone_checks.ask(log.id(), keys)?;
-        let deadline = clock.monotonic() + TombstoneCheck::TIMEOUT;
-        while clock.monotonic() < deadline && !self.thread.should_stop() {
-            match answer.recv_timeout(STOP_CHECK_INTERVAL) {
-                Err(RecvTimeoutError::Timeout) => {}
-                answered => return answered.ok(),
-            }
+        let unchecked = &self.thread.unchecked_log;
+        if unchecked.get() == Some(log.id().log) {
+            return None;
         }
-        None
+        let found = self.thread.check_tombstones(log.id(), keys);
+        unchecked.set(found.is_none().then_some(log.id().log));
+        found
     }
 
     fn replace(

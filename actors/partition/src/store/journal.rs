@@ -153,6 +153,7 @@ impl Journal {
             options: recovered.cleanup,
             retry_delays: RetryDelays::default(),
             expired_at: Cell::new(clock.monotonic()),
+            unchecked_log: Cell::default(),
         };
         let share = |committer: Box<dyn GroupCommitter>, syncs| {
             Arc::new(SharedCommitter::new(committer, syncs, Arc::clone(clock), health.clone()))

@@ -37,7 +37,8 @@ pub(crate) use thread::{KeyIndexJob, KeyIndexThread};
 
 use super::findings::DamageFindings;
 use super::metrics::StoreGauges;
-use pyralog_env::{Clock, Disk};
+use bytes::Bytes;
+use pyralog_env::{Clock, Disk, MonotonicTime};
 use pyralog_index::BlockCache;
 use pyralog_log::PartitionLog;
 use pyralog_model::{PartitionId, StoreId};
@@ -142,6 +143,17 @@ impl KeyIndexes {
         let found = slot.ok_or(KeyLookupError::NoIndex)?.open(self)?.find(lookup, self)?;
         self.gauges.key_index.looked_up(found.len());
         Ok(found)
+    }
+
+    /// For each key, whether the partition has or can get a value.
+    pub(crate) fn find_values(
+        &self,
+        partition: PartitionId,
+        keys: &[Bytes],
+        deadline: MonotonicTime,
+    ) -> Result<Vec<bool>, KeyLookupError> {
+        let slot = self.read_slots().get(&partition).cloned();
+        slot.ok_or(KeyLookupError::NoIndex)?.open(self)?.find_values(keys, deadline, self)
     }
 
     /// Makes lookups in progress give up.

@@ -4,6 +4,7 @@ use super::handle::StoreHandle;
 use super::key_index::{FoundRecord, KeyLookup, KeyLookupError};
 use super::reader_threads::{ReadJob, ReaderPool};
 use bytes::Bytes;
+use pyralog_env::MonotonicTime;
 use pyralog_log::{LogError, LogReadResult, PartitionLog};
 use pyralog_model::{Isolation, LeaderEpoch, Offset, PartitionId};
 use std::ops::Range;
@@ -90,22 +91,19 @@ impl StoreHandle {
         self.run_on_reader(&self.key_lookups, find_all).await?
     }
 
-    /// For each lookup, whether its newest record has a value. It delays no lookup of a client.
+    /// For each key, whether its last record has a value, or an open transaction has one. It delays no lookup of a client.
     ///
     /// # Errors
     /// As `find`.
     pub async fn find_values(
         &self,
         partition: PartitionId,
-        lookups: Vec<KeyLookup>,
+        keys: Arc<[Bytes]>,
+        deadline: MonotonicTime,
     ) -> Result<Vec<bool>, KeyLookupError> {
         let indexes = Arc::clone(&self.key_indexes);
-        let has_value = move |lookup| {
-            let found = indexes.find(partition, &lookup)?;
-            Ok(found.first().is_some_and(|newest| newest.record.value.is_some()))
-        };
-        let find_all = move || Ok(lookups.into_iter().map(has_value).collect());
-        self.run_on_reader(&self.background_reads, find_all).await?
+        let find = move || Ok(indexes.find_values(partition, &keys, deadline));
+        self.run_on_reader(&self.background_reads, find).await?
     }
 
     /// The offsets before the log start that may have a key, newest first. A range is one record, or is

@@ -4,14 +4,17 @@
 use super::Records;
 use super::all_nodes::PartitionHost;
 use crate::shen::Shen;
+use crate::view::LogMetadata;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use pyralog_behaviour::{ChildSpec, JobPause, JobResult, PeriodicJob, Vitals};
 use pyralog_cluster::{CallServiceId, NodeRequest};
+use pyralog_directory::MirrorStage;
 use pyralog_model::{ApiError, NodeNumber, PartitionId};
-use pyralog_partition::{KeyLookup, TombstoneCheck};
+use pyralog_partition::TombstoneCheck;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -30,6 +33,9 @@ impl NodeRequest for FindValues {
 impl Records {
     async fn find_values_elsewhere(&self, check: &TombstoneCheck) -> Result<Vec<bool>, ApiError> {
         let log = self.view.log_by_number(check.partition.log)?;
+        if self.may_lack_values(&log) {
+            return Ok(vec![true; check.keys.len()]);
+        }
         let mut hosts: BTreeMap<Option<NodeNumber>, Vec<PartitionId>> = BTreeMap::new();
         for id in log.partition_ids().filter(|id| *id != check.partition) {
             let node = match self.host(id)? {
@@ -50,16 +56,28 @@ impl Records {
         Ok((0..check.keys.len()).map(|position| found.contains(&position)).collect())
     }
 
+    /// True if a mirror has not had all partitions complete since it has copied the tombstones that expire now.
+    fn may_lack_values(&self, log: &LogMetadata) -> bool {
+        let directory = self.view.directory();
+        let mirrored =
+            directory.mirrored_log(log.number).filter(|it| it.stage == MirrorStage::Mirroring);
+        mirrored.zip(self.view.registry.store()).is_some_and(|(mirrored, store)| {
+            let complete_until_ms = mirrored
+                .complete_ms
+                .saturating_add_unsigned(log.settings.cleanup.delete_retention_ms);
+            complete_until_ms < store.clock().wall().0
+        })
+    }
+
     async fn find_values_here(&self, request: FindValues) -> Result<Vec<usize>, ApiError> {
         let store = self.view.registry.store().ok_or_else(|| ApiError::unavailable("the store"))?;
-        let keys = Vec::from_iter(request.keys.into_iter().map(Bytes::from));
+        let keys = Arc::from_iter(request.keys.into_iter().map(Bytes::from));
         let (began, deadline) =
             (self.read_start(), store.clock().monotonic() + TombstoneCheck::TIMEOUT);
         let mut positions = BTreeSet::new();
         for id in request.partitions {
-            let (_, below) = self.confirmed(id, began).await?.log.bounds();
-            let lookup = |key| KeyLookup { key, below, records_max: 1, bytes_max: 1, deadline };
-            let found = store.find_values(id, keys.iter().cloned().map(lookup).collect()).await?;
+            self.confirmed(id, began).await?;
+            let found = store.find_values(id, Arc::clone(&keys), deadline).await?;
             positions
                 .extend((0..).zip(found).filter(|(_, has_value)| *has_value).map(|(at, _)| at));
         }

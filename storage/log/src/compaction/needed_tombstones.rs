@@ -7,8 +7,8 @@ use pyralog_model::Offset;
 use std::collections::BTreeSet;
 use std::mem::take;
 
-/// One question to the host ends at either limit.
-const ASKED_KEYS_MAX: usize = 1_024;
+/// One question to the host ends at either limit. Each key takes a lookup in each other partition.
+const ASKED_LOOKUPS_MAX: usize = 8_192;
 const ASKED_BYTES_MAX: usize = 1 << 20;
 /// After this many, all later tombstones stay.
 const NEEDED_MAX: usize = 1 << 20;
@@ -35,7 +35,8 @@ impl NeededTombstones {
             // A slice would keep its whole batch in memory.
             self.waiting.push((offset, Bytes::copy_from_slice(key)));
         }
-        if self.waiting.len() >= ASKED_KEYS_MAX || self.waiting_bytes >= ASKED_BYTES_MAX {
+        let lookups = self.waiting.len() * log.other_partitions() as usize;
+        if lookups >= ASKED_LOOKUPS_MAX || self.waiting_bytes >= ASKED_BYTES_MAX {
             self.check_waiting(log, host);
         }
     }

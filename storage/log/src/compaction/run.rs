@@ -114,7 +114,7 @@ impl CompactionRun<'_> {
             tombstones_removed_below: Cell::default(),
             mutation: self.log.mutation,
         };
-        if self.log.shares_keys() {
+        if self.log.other_partitions() > 0 {
             filter.needed = self.find_needed_tombstones(&filter, sources)?;
         }
         let header = SEGMENT_HEADER_BYTES as u64;

@@ -21,7 +21,7 @@ use std::time::Duration;
 pub(super) struct CleanupState {
     settings: Option<CleanupSettings>,
     has_deltas: bool,
-    shares_keys: bool,
+    other_partitions: u32,
     /// Retention keeps the records from `source_start` on.
     follows_source: bool,
     /// The start of the partition that a mirror copies into this one. Only the leader learns it.
@@ -73,13 +73,14 @@ impl PartitionLog {
         self.cleanup().has_deltas = has_deltas;
     }
 
-    /// Makes compaction keep the tombstones that hide a value in another partition. Call it before `set_cleanup_settings`.
-    pub fn set_shares_keys(&self, shares_keys: bool) {
-        self.cleanup().shares_keys = shares_keys;
+    /// Makes compaction keep the tombstones that hide a value in one of so many other partitions. Call it before
+    /// `set_cleanup_settings`.
+    pub fn set_other_partitions(&self, count: u32) {
+        self.cleanup().other_partitions = count;
     }
 
-    pub(crate) fn shares_keys(&self) -> bool {
-        self.cleanup().shares_keys
+    pub(crate) fn other_partitions(&self) -> u32 {
+        self.cleanup().other_partitions
     }
 
     /// Makes retention keep the records that the source of a mirror still has. Call it before `set_cleanup_settings`.

@@ -13,6 +13,8 @@ use pyralog_env::MonotonicTime;
 use pyralog_index::{IndexError, KeyCandidate};
 use pyralog_log::{LogError, UnstableRecords};
 use pyralog_model::{ApiError, ErrorCode, Isolation, Offset, PartitionId, Record, ScarabId};
+use std::cell::LazyCell;
+use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 use thiserror::Error;
@@ -162,6 +164,34 @@ impl PartitionKeyIndex {
             }
         }
         Ok(progress.found)
+    }
+
+    /// For each key, whether its last record has a value. Each value behind the last stable offset counts, also that of an
+    /// open transaction.
+    pub(super) fn find_values(
+        &self,
+        keys: &[Bytes],
+        deadline: MonotonicTime,
+        indexes: &KeyIndexes,
+    ) -> Result<Vec<bool>, KeyLookupError> {
+        let Range { start: below, end } = self.log.unstable_records().offsets;
+        let (mut from, mut unstable) = (below, HashSet::new());
+        let wanted = LazyCell::new(|| HashSet::<&[u8]>::from_iter(keys.iter().map(|key| &key[..])));
+        while from < end {
+            let batches = self.read_isolated(from, Isolation::ReadUncommitted)?;
+            let last = batches.last().filter(|_| indexes.clock.monotonic() < deadline);
+            from = last.ok_or_else(|| self.not_indexed(from..end))?.end();
+            let records = batches.iter().flat_map(|batch| batch.records());
+            let values = records.filter_map(|(_, record)| record.value.and(record.key));
+            unstable.extend(values.filter_map(|key| wanted.get(&key[..]).copied()));
+        }
+        let has_value = |key: &Bytes| {
+            let lookup =
+                KeyLookup { key: key.clone(), below, records_max: 1, bytes_max: 1, deadline };
+            let last = self.find(&lookup, indexes)?.pop();
+            Ok(unstable.contains(&key[..]) || last.is_some_and(|last| last.record.value.is_some()))
+        };
+        keys.iter().map(has_value).collect()
     }
 
     /// Searches a range that is not indexed, from its end to its start.

@@ -213,7 +213,10 @@ fn sources_marks_and_lost_offsets_of_format_12_are_read() {
         );
         let letters = http::get(client.0, "/v1/logs/failed").unwrap().body;
         assert!(letters.contains("pyralog.sources") && letters.contains("salaries"), "{letters}");
-        // The mirror is deleted. Only the mark of its log says that timestamps decide, and not ids.
+        // The mirror is deleted. Only the mark of its log says that its ids are those of copies.
+        let refusal = http::get(client.0, "/v1/logs/copied/keys/ada").unwrap().body;
+        assert!(refusal.contains("a mirror has filled the log"), "{refusal}");
+        run(client.0, &["log", "alter", "copied", "--set=pyralog.keys.order=timestamp"]);
         assert_eq!(run(client.0, &["get", "copied", "ada"]).trim(), "later");
 
         let commands = node.plan.data_dir.join("pyramid/directory.redb");

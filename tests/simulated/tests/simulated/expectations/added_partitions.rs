@@ -164,3 +164,28 @@ fn a_tombstone_stays_while_another_partition_does_not_answer() {
         assert_eq!(values(&log), [""; 0]);
     });
 }
+
+#[test]
+fn a_tombstone_stays_while_an_open_transaction_has_an_earlier_value() {
+    simulate(|| {
+        let cluster = Cluster::plan().start();
+        let log =
+            cluster.log("profiles").create_with(&QUICK_COMPACTION, json!({ "partitions": 2 }));
+        let mut producer = cluster.transactional_producer("slow");
+        producer.add_partition("profiles", 0).unwrap();
+        let batch = pyralog_tests::batch::encode(&[record("user0", "private")]);
+        producer.send_batch("profiles", 0, batch, 1).unwrap();
+        write_keys(&log, json!({ "value": null, "partition": 1 }));
+        for _ in 0..5 {
+            cluster.post(
+                "/v1/logs/profiles/records",
+                json!({ "key": "other", "value": "x", "partition": 1 }),
+            );
+            advance(11 * SECOND);
+        }
+        producer.commit().unwrap();
+        advance(SECOND);
+        assert_eq!(values(&log), [""; 0]);
+        assert_eq!(cluster.sql("SELECT text(_key) FROM profiles WHERE _value IS NULL"), ["user0"]);
+    });
+}

@@ -1,7 +1,8 @@
 //! A key is in several partitions of a log that a mirror has filled.
 
 use super::mirror::{Mirror, bootstrap};
-use pyralog_simulated::{Bucket, Cluster, SECOND, TIERED, advance, now_ms, simulate};
+use pyralog_simulated::{Bucket, Cluster, SECOND, TIERED, advance, now_ms, record, simulate};
+use pyralog_tests::batch;
 use serde_json::json;
 
 const COPIED: &str = "latest timestamp";
@@ -177,6 +178,42 @@ fn a_standby_keeps_a_tombstone_that_hides_a_value_in_another_partition() {
             advance(11 * SECOND);
         }
         assert!(new.metric("pyralog_compacted_records_total") > 2.0);
+        assert_eq!(new.log("orders").value("ada"), None);
+    });
+}
+
+#[test]
+fn a_standby_keeps_its_tombstones_until_it_has_all_earlier_records() {
+    simulate(|| {
+        let old = Cluster::plan().start();
+        let settings =
+            [("cleanup.policy", "compact"), ("delete.retention.ms", "15000"), BY_TIMESTAMP];
+        old.log("orders").create_with(&settings, json!({ "partitions": 2 }));
+        let mut producer = old.transactional_producer("slow");
+        producer.add_partition("orders", 0).unwrap();
+        producer.send_batch("orders", 0, batch::encode(&[record("bob", "open")]), 1).unwrap();
+        write(&old, "orders", 0, "behind the transaction", -1_000);
+        for key in ["ada", "unused"] {
+            old.post(
+                "/v1/logs/orders/records",
+                json!({ "key": key, "value": null, "partition": 1 }),
+            );
+        }
+        let new = Mirror::start(bootstrap(&old));
+        new.mirror("create --set=segment.ms=1000 --set=min.cleanable.dirty.ratio=0.01");
+        let compact = || {
+            for _ in 0..5 {
+                old.post(
+                    "/v1/logs/orders/records",
+                    json!({ "key": "eve", "value": "x", "partition": 1 }),
+                );
+                advance(11 * SECOND);
+            }
+            new.sql("SELECT text(_key) FROM orders WHERE _value IS NULL")
+        };
+        assert_eq!(compact(), ["ada", "unused"]);
+        producer.abort().unwrap();
+        assert_eq!(compact(), ["ada"]);
         assert_eq!(new.log("orders").value("ada"), None);
     });
 }
